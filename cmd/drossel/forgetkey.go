@@ -94,6 +94,9 @@ func printForgotten(out io.Writer, f *node.ForgottenKeys, dry bool) {
 			limits++
 			printWrapped(out, "%s: the override for the key %s of policy %s\n", done, key, k.Policy)
 		}
+		if k.Credits {
+			printWrapped(out, "%s: the prepaid credits of the key %s of policy %s\n", done, key, k.Policy)
+		}
 		if k.Counted {
 			printWrapped(out, "%s: the counters for the key %s of policy %s\n", done, key, k.Policy)
 		}

@@ -26,7 +26,7 @@ func stateCommand() *cobra.Command {
 directories (--data-dir) of a new one, with the same --secret-file and --partitions.
 
 Use export for the directory of a stopped node. Export every node: each override and
-counter is on only two nodes. An export omits open breakers, and says so.`,
+counter is on only two nodes. An export lists what it omits.`,
 		Example: `  drossel state backup cluster.backup
   drossel state verify cluster.backup
   drossel state import cluster.backup /var/lib/drossel`,
@@ -87,6 +87,9 @@ func formatSummary(s store.Summary) string {
 	} else {
 		fmt.Fprintf(&b, "durable   %s of %s, the latest from %s\n", english.Count(s.Batches, "batch", "batches"),
 			english.Count(s.Partitions, "partition", "partitions"), s.Newest.UTC().Format(time.RFC3339))
+	}
+	if len(s.OpenBreakers) > 0 {
+		fmt.Fprintf(&b, "breakers  open for %s\n", strings.Join(s.OpenBreakers, ", "))
 	}
 	for _, what := range s.Omitted {
 		fmt.Fprintf(&b, "omitted   %s\n", what)

@@ -21,7 +21,6 @@ import (
 // A backup is an export that can be streamed: stateLimits and stateGroups occur many times, and
 // there are these further files, which older releases ignore.
 const (
-	stateBreakers = "breakers.json" // one per line
 	statePolicies = "policies.yaml" // if the policies in force are not a revision
 	stateSummary  = "summary.json"  // what has been read so far; the last one is final
 	stateFailure  = "failure.txt"   // ends a failed backup, which also lacks the gzip checksum
@@ -80,11 +79,7 @@ type backupWriter struct {
 
 func (b *backupWriter) WriteSettings(s node.BackupSettings) error {
 	info := &BackupSummary{Origin: Origin{s.Partitions, s.Fingerprint}, Began: time.Now().UTC()}
-	for _, breaker := range s.Breakers {
-		if breaker.Open {
-			info.OpenBreakers = append(info.OpenBreakers, breaker.Policy)
-		}
-	}
+	info.OpenBreakers = openBreakers(s.Breakers)
 	if s.Policies != "" {
 		info.PolicyFile = restoredPoliciesFile
 	}

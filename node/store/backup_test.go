@@ -30,13 +30,17 @@ func TestBackupRestoresOrReports(t *testing.T) {
 	}
 	file, restored := exported(t, dir), t.TempDir()
 	sum, err := store.Import(bytes.NewReader(file), restored, nil)
-	if omitted := fmt.Sprint(sum.Omitted); err != nil || !strings.Contains(omitted, "breaker") || !strings.Contains(omitted, "audit") {
+	if omitted := fmt.Sprint(sum.Omitted); err != nil || !strings.Contains(omitted, "audit") {
 		t.Errorf("omitted %s, %v", omitted, err)
 	}
 	if missing := store.MissingNodes(sum, store.Summary{Name: "c", Members: []string{"c", "d"}}); fmt.Sprint(missing) != "[b d]" {
 		t.Errorf("missing nodes: %q", missing)
 	}
-	got, _ := open(t, restored).Entries(bucket.ID{}, 9)
+	s = open(t, restored)
+	if breakers, _ := s.Breakers(); len(breakers) != 1 || !breakers[0].Open || fmt.Sprint(sum.OpenBreakers) != "[api]" {
+		t.Errorf("restored the breakers %+v, and reported %q", breakers, sum.OpenBreakers)
+	}
+	got, _ := s.Entries(bucket.ID{}, 9)
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)
 	}

@@ -72,7 +72,7 @@ func (s *Store) replaceDatabase(d damage) (err error) {
 	s.log.Error("the database is damaged and was moved aside: missing policies, access tokens and overrides "+
 		"are fetched from the other nodes. If no node has them, restore a backup with drossel state import",
 		"file", s.path, "why", d.reason, "aside", aside, "intact_records_kept", d.partial)
-	if s.db, err = bbolt.Open(s.path, fileMode, &bbolt.Options{Timeout: lockTimeout}); err != nil {
+	if s.db, err = openBolt(s.path, &bbolt.Options{Timeout: lockTimeout}); err != nil {
 		return err
 	}
 	if err := s.initialize(); err != nil || !d.partial {
@@ -89,7 +89,7 @@ func (s *Store) inspect(options *bbolt.Options) (d damage, err error) {
 		return d, err
 	}
 	if reason := catchFault(func() {
-		if s.db, err = bbolt.Open(s.path, fileMode, options); err == nil {
+		if s.db, err = openBolt(s.path, options); err == nil {
 			d.sections, err = s.damagedSections()
 		}
 	}); reason != "" {

@@ -21,6 +21,7 @@ const (
 	stateRevisions = "editions.json" // one per line
 	stateLimits    = "limits.json"   // one per line
 	stateTokens    = "tokens.json"   // one per line; older releases ignore this file
+	stateBreakers  = "breakers.json" // likewise
 	stateGroups    = "groups.journal"
 
 	// An export's version is firstStateVersion plus its cluster version, so that older releases refuse it.
@@ -64,6 +65,13 @@ func Export(dir string, w io.Writer) (sum Summary, err error) {
 			"start a node on it once to salvage the readable data, or copy the directory", ErrStore, dir)
 	}
 	sum.Omitted = s.omissions()
+	var breakers []node.Breaker
+	if s.hasBucket(nodeBucket) {
+		if breakers, err = s.Breakers(); err != nil {
+			return sum, err
+		}
+	}
+	sum.OpenBreakers = openBreakers(breakers)
 	zipped := gzip.NewWriter(w)
 	out := tar.NewWriter(zipped)
 	addFile := func(name string, write func(io.Writer) error) error {
@@ -103,6 +111,14 @@ func Export(dir string, w io.Writer) (sum Summary, err error) {
 			addFile(stateTokens, s.exportTokens),
 		)
 	}
+	if err == nil && len(breakers) > 0 {
+		err = addFile(stateBreakers, func(w io.Writer) (err error) {
+			for _, b := range breakers {
+				err = errors.Join(err, json.NewEncoder(w).Encode(b))
+			}
+			return err
+		})
+	}
 	if err == nil {
 		err = addFile(stateGroups, func(w io.Writer) error { return exportJournals(dir, w) })
 	}
@@ -110,6 +126,16 @@ func Export(dir string, w io.Writer) (sum Summary, err error) {
 		return sum, fmt.Errorf("%w: export %s: %w", ErrStore, dir, err)
 	}
 	return sum, nil
+}
+
+// openBreakers returns the policies whose breakers are open.
+func openBreakers(all []node.Breaker) (policies []string) {
+	for _, b := range all {
+		if b.Open {
+			policies = append(policies, b.Policy)
+		}
+	}
+	return policies
 }
 
 func (s *Store) exportRevisions(w io.Writer) error {

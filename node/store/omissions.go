@@ -12,17 +12,8 @@ import (
 // omissions describes the state that the directory has, or has lost, and that an export does not
 // include.
 func (s *Store) omissions() (all []string) {
-	if s.hasBucket(nodeBucket) {
-		breakers, _ := s.Breakers() // an unreadable record has none to report
-		for _, b := range breakers {
-			if b.Open {
-				all = append(all,
-					fmt.Sprintf("the open breaker of %q: run drossel breaker open after a restore", b.Policy))
-			}
-		}
-		if s.TokenLoss().Certain {
-			all = append(all, "the access tokens, which this directory has lost: export another node")
-		}
+	if s.hasBucket(nodeBucket) && s.TokenLoss().Certain {
+		all = append(all, "the access tokens, which this directory has lost: export another node")
 	}
 	audited := false
 	_ = s.db.View(func(tx *bbolt.Tx) error { // the function returns no error

@@ -21,7 +21,7 @@ var ErrStore = errors.New("data directory")
 
 // Store implements node.Store and node.GroupStore in a directory. It is safe for concurrent use.
 type Store struct {
-	db   *bbolt.DB
+	db   *database
 	dir  string
 	path string // of the database
 	log  *slog.Logger

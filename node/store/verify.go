@@ -37,6 +37,9 @@ type Summary struct {
 	Batches    int       `json:"batches"`
 	Partitions int       `json:"partitions"`
 	Newest     time.Time `json:"newest,omitzero"`
+	// OpenBreakers names the policies that deny all requests after an export is restored. A backup has
+	// them in Backup.
+	OpenBreakers []string `json:"open_breakers,omitempty"`
 	// Omitted describes what an export does not include. Only Export and Import set it.
 	Omitted []string `json:"omitted,omitempty"`
 	// Backup is set only for the backup of a running cluster.

@@ -785,6 +785,7 @@ derived:
     fields:
       limits: The key had an override.
       counted: The key had usage.
+      credits: The key had top-ups, which were erased with its usage.
       error: Why the override or the usage remains.
   overview.KeyUsage:
     about: The usage of one key.

@@ -1,0 +1,16 @@
+package keystore
+
+import "errors"
+
+// Scrub writes pending removals to disk. If the store can, it then overwrites all that it has deleted,
+// which includes audit records.
+func (l *Limits) Scrub() error {
+	s, ok := l.cfg.Store.(interface{ Scrub() error })
+	if !ok {
+		return nil
+	}
+	if !l.save() {
+		return errors.New("the removal is not on this node's disk: check its free space and its health")
+	}
+	return s.Scrub()
+}
