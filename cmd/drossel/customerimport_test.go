@@ -32,7 +32,6 @@ func TestCustomerImportDryRunAgreesWithImport(t *testing.T) {
 }
 
 func TestCustomerImportEndsNoSuspensionSilently(t *testing.T) {
-	run := liveNode(t, customerPolicies)
 	for text, c := range map[string]struct {
 		code, check int // the exit codes of the import, and of a check by the suspended customer
 		says        string
@@ -49,6 +48,7 @@ func TestCustomerImportEndsNoSuspensionSilently(t *testing.T) {
 		"inactive\nacme,true":              {1, 1, `did you mean "suspended"`},
 		"disabled\nacme,true":              {1, 1, `did you mean "suspended"`},
 	} {
+		run := liveNode(t, customerPolicies) // a new one has cached no record
 		run("customer suspend acme", 0)
 		writeFile(t, "customers.csv", "customer,"+text+"\n")
 		run("customer import customers.csv", c.code, c.says)

@@ -217,9 +217,10 @@ func (im *importer) each(in io.Reader, do func(l importLine, err error) error) e
 		case err != nil:
 			return cli.Unknown(fmt.Errorf("%s: %w", im.name, err))
 		default:
-			if values, err = valuesByColumn(columns, row); err == nil {
+			if values, err = valuesByColumn(columns, row.Values); err == nil {
 				l, err = im.parse(values)
 			}
+			err = cmp.Or(err, checkCells(columns, row.Cells))
 		}
 		if fatal, ok := errors.AsType[fatalError](err); ok {
 			return fatal.error

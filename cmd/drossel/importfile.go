@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
@@ -15,7 +16,6 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/english"
-	"github.com/drossel-dev/drossel/cmd/internal/sheet"
 )
 
 // importColumns describes the columns of one kind of file.
@@ -115,16 +115,20 @@ func (c *importColumns) nearest(name string) string {
 	return ""
 }
 
-// valuesByColumn returns the values of a row by their columns. A missing cell is an error: the row may be
-// truncated or shifted, and an empty cell would lift a suspension, an expiry or another restriction.
-func valuesByColumn(columns []string, r sheet.Row) (map[string]string, error) {
-	row := r.Values
+// checkCells fails if a row lacks the cell of a column that is read. The row may be truncated or shifted,
+// and an empty cell would lift a suspension, an expiry or another restriction.
+func checkCells(columns []string, cells int) error {
+	if missing := cmp.Or(columns[min(cells, len(columns)):]...); missing != "" {
+		return fmt.Errorf("%s, want %d: %s is missing; write a separator for each empty cell",
+			english.Count(cells, "value", "values"), len(columns), missing)
+	}
+	return nil
+}
+
+// valuesByColumn returns the values of a row by their columns.
+func valuesByColumn(columns, row []string) (map[string]string, error) {
 	values := make(map[string]string, len(columns))
 	for i, name := range columns {
-		if i >= r.Cells && name != "" {
-			return nil, fmt.Errorf("%s, want %d: %s is missing; write a separator for each empty cell",
-				english.Count(r.Cells, "value", "values"), len(columns), name)
-		}
 		if i >= len(row) {
 			values[name] = ""
 			continue
