@@ -130,6 +130,41 @@ func TestLowBalanceNotifiesOncePerTopUp(t *testing.T) {
 	})
 }
 
+func TestReplayOfPayments(t *testing.T) {
+	for _, c := range []struct {
+		unfinalized        bool
+		payments, warnings int
+		balance            string
+	}{{false, 160, 0, "3205"}, {true, 100, 0, "2005"}, {true, 101, 101, "4045"}} {
+		inShop(t, func(cfg *node.Config) { cfg.Unfinalized = c.unfinalized }, func(t *testing.T, s *shop) {
+			warnings := 0
+			for i := range 2 * c.payments {
+				res, err := s.AddCredits(t.Context(),
+					policy.TopUp{Policy: "prepaid", Key: "acme", Amount: "20", ID: fmt.Sprint("pay_", i%c.payments)})
+				s.must(err)
+				if strings.Contains(res.Warning, "only its last 100 payment IDs") {
+					warnings++
+				}
+			}
+			if warnings != c.warnings {
+				t.Errorf("%+v: got %d warnings", c, warnings)
+			}
+			// Overrides keep the IDs, and never make an entry that release 0.4 cannot read.
+			var refused error
+			for i := 1; i <= 8 && refused == nil; i++ {
+				text := fmt.Sprintf(`{"limits": [{"name": "requests", "rate": "%d/s"}], "expires_at": %q}`,
+					100+i, time.Now().Add(time.Duration(10-i)*time.Hour).Format(time.RFC3339))
+				refused = s.SetLimits(t.Context(), []policy.KeyLimits{{Policy: "prepaid", Key: "acme", Text: text}})[0].Err
+			}
+			if c.unfinalized != (refused != nil) || refused != nil && !strings.Contains(refused.Error(), "upgrade finalize") {
+				t.Errorf("%+v: overrides end with %v", c, refused)
+			}
+			s.must(s.add("20", "pay_1"))
+			s.wants(c.balance)
+		})
+	}
+}
+
 func TestChargebackInvitesNoCharge(t *testing.T) {
 	clock := new(skippingClock)
 	inShop(t, func(c *node.Config) { c.Clock = clock }, func(t *testing.T, s *shop) {

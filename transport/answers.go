@@ -56,7 +56,7 @@ type Answer struct {
 	// at most an hour, and 0 if nothing is held. It is sent only if Status is Decided.
 	Life time.Duration
 	// Entry is the text of the key's override if Status is OtherLimits, or "" if the key has no
-	// override. It is at most MaxEntryBytes long.
+	// override. See MaxEntryBytes for its length.
 	Entry string
 	// Cells holds the encoded results of the counter operations (see package cell) if Status is
 	// Applied. If Status is Decided or Aliased, the field is reused for the booking.Amounts of a
@@ -179,7 +179,7 @@ func DecodeAnswers(frame []byte, f *AnswersFrame) error {
 			a.Cells = string(r.amounts())
 		}
 		if a.Status == OtherLimits {
-			a.Entry = string(r.Field(MaxEntryBytes))
+			a.Entry = string(r.Field(maxTextBytes))
 		}
 		if a.Status == Applied {
 			a.Cells = string(r.Field(cell.MaxBytes))

@@ -14,12 +14,16 @@ type Entry struct {
 	// the next version. In a GetEntries call, 1 asks the owner to fail if the override may be on a
 	// disk that it has not read. Number and Text are empty in the reply for a key without an override.
 	Number uint64
-	// Text is the encoded override, at most MaxEntryBytes long, or "" if the override was removed.
+	// Text is the encoded override (see MaxEntryBytes), or "" if the override was removed.
 	Text string
 }
 
-// MaxEntryBytes is the maximum length of Entry.Text. It matches the limit in bucket/table.
+// MaxEntryBytes is the maximum length of Entry.Text, without the top-ups that may follow an override.
+// It matches the limit in bucket/table.
 const MaxEntryBytes = 2 << 10
+
+// maxTextBytes bounds the whole text. Before frames 15, MaxEntryBytes does.
+const maxTextBytes = 24 << 10
 
 // FitEntries returns how many of the leading entries fit into one call. The result is at least 1
 // unless entries is empty.
@@ -47,7 +51,7 @@ func AppendEntries(b []byte, entries []Entry) []byte {
 func DecodeEntries(body []byte) (entries []Entry, err error) {
 	r := reader{wire.New(body, ErrFrame)}
 	for r.Left() > 0 && r.Err() == nil {
-		entries = append(entries, Entry{r.id(), r.Uvarint(), string(r.Field(MaxEntryBytes))})
+		entries = append(entries, Entry{r.id(), r.Uvarint(), string(r.Field(maxTextBytes))})
 	}
 	return entries, r.End()
 }

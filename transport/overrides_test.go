@@ -33,7 +33,7 @@ func TestOverridesRoundTrip(t *testing.T) {
 }
 
 func TestOverridesMalformed(t *testing.T) {
-	long := Entry{Text: strings.Repeat("x", MaxEntryBytes+1)}
+	long := Entry{Text: strings.Repeat("x", maxTextBytes+1)}
 	for name, body := range map[string][]byte{
 		"ends in an id":   make([]byte, 15),
 		"ends in a text":  append(make([]byte, 17), 5, 'a'),

@@ -17,7 +17,8 @@ type TopUp struct {
 	// Amount is a count, or an exact decimal for a price, such as "20" or "0.5". A negative amount takes
 	// credits back.
 	Amount string
-	// ID is the idempotency key, such as the ID of the payment. It is required. A key remembers its last 32.
+	// ID is the idempotency key, such as the ID of the payment. It is required. A key remembers at least
+	// its last 1,000, once its cluster is finalized.
 	ID string
 }
 
@@ -38,6 +39,8 @@ type TopUpResult struct {
 	Used    string `json:"used"`
 	// Repeated reports that the ID was known, so that nothing was added.
 	Repeated bool `json:"repeated"`
+	// Warning is set if the top-up was added, but may repeat a recent one whose ID the key has forgotten.
+	Warning string `json:"warning,omitempty"`
 }
 
 // ErrTopUpConflict means that the ID of a TopUp was used with another amount.

@@ -243,7 +243,7 @@ func TestBlobMalformed(t *testing.T) {
 		"something unknown":            head + "\x03",
 		"an unknown text":              head + "\x06" + id + "\x01",
 		"a text that ends early":       head + "\x02\x05abc",
-		"a text that is too long":      head + "\x02\x81\x10" + strings.Repeat("x", MaxEntryBytes+1) + id + "\x01",
+		"a text that is too long":      head + "\x02\x81\xc0\x01" + strings.Repeat("x", maxTextBytes+1) + id + "\x01",
 	} {
 		tb, _ := newTable(t, 1, 1<<20)
 		if err := tb.Import(0, []byte(blob), second); !errors.Is(err, ErrBlob) || strings.Contains(err.Error(), "version") != (name == "another version") {

@@ -160,7 +160,7 @@ func (in *importer) readRecord() {
 // one.
 func (in *importer) readEntry(n uint64) {
 	if n == uint64(len(in.texts)) {
-		in.texts = append(in.texts, string(in.Field(MaxEntryBytes)))
+		in.texts = append(in.texts, string(in.Field(maxTextBytes)))
 	}
 	if in.Err() == nil && n >= uint64(len(in.texts)) {
 		in.Fail("reference to text %d, but only %d are defined", n, len(in.texts))

@@ -28,8 +28,10 @@ type Entry struct {
 }
 
 const (
-	// MaxEntryBytes bounds the text of an entry.
+	// MaxEntryBytes bounds the text of an entry, without the top-ups that may follow an override.
 	MaxEntryBytes = 2 << 10
+	// maxTextBytes bounds the whole text.
+	maxTextBytes = 24 << 10
 	// RemovedFor is how long the tombstone of an entry is kept.
 	RemovedFor = 7 * 24 * time.Hour
 	// entryBytes is the approximate size of an entry, excluding its text.

@@ -47,6 +47,9 @@ outcome is unknown: repeat the command with the same --id.`,
 			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/credits", in, &res); err != nil {
 				return err
 			}
+			if res.Warning != "" {
+				fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: %s\n", printable(res.Warning))
+			}
 			if res.Repeated {
 				return printResult(cmd, res, "already added; balance %s\n", res.Balance)
 			}

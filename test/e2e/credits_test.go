@@ -132,3 +132,47 @@ func TestCreditsSurviveAKill(t *testing.T) {
 			used <= streamed.Load()*tokensPerCall && used >= max(streamed.Load()-atRisk, 1)*tokensPerCall
 	})
 }
+
+// TestPaymentIDsSurviveMovesAndRestores takes an entry with 1,000 IDs through a handoff, forwarded checks,
+// a crash and a backup.
+func TestPaymentIDsSurviveMovesAndRestores(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
+	disks := t.TempDir()
+	policies := file(t, "p.yaml", "{version: 1, policies: {prepaid: {key: [tenant], limits: {requests: {credits: 0}}}}}")
+	begin := func(name string, more ...string) *daemon {
+		return startSwift(t, append(more, "--policy", policies, "--deadline", "5s", "--name", name,
+			"--data-dir", filepath.Join(disks, name))...)
+	}
+	pay := func(d *daemon, id int, want string) {
+		t.Helper()
+		body := fmt.Sprintf(`{"policy": "prepaid", "key": "acme", "amount": "1000000000000", "id": "pay_%d"}`, id)
+		status, answer := http.StatusServiceUnavailable, []byte(nil)
+		waitFor(t, "a top-up", func() bool {
+			status, answer = postTo(t.Context(), "http://"+d.http+"/v1/credits", "", body)
+			return status != http.StatusServiceUnavailable
+		})
+		if !strings.Contains(string(answer), want) {
+			t.Fatalf("top-up %d: %d %s, want %s", id, status, answer, want)
+		}
+	}
+	first := begin("n0")
+	for id := range 1000 {
+		pay(first, id, `"repeated":false`)
+	}
+	const unchanged = `"granted":"1000000000000000"`
+	nodes := []*daemon{first, begin("n1", "--join", first.gossip), begin("n2", "--join", first.gossip)}
+	agreed(t, nodes...)
+	for i, d := range nodes {
+		run(t, "check", "prepaid", "acme", "--addr", d.http).wants(t, 0)
+		pay(d, i, unchanged)
+	}
+	first.kill(t)
+	pay(nodes[1], 0, unchanged)
+	backup := filepath.Join(t.TempDir(), "backup")
+	run(t, "state", "backup", backup, "--addr", nodes[2].http).wants(t, 0)
+	run(t, "state", "import", backup, filepath.Join(disks, "restored")).wants(t, 0)
+	restored := begin("restored")
+	pay(restored, 0, unchanged)
+	pay(restored, 999, unchanged)
+}

@@ -117,11 +117,15 @@ func TestBackgroundJobs(t *testing.T) {
 	c.start("1h", 0, 1, 2)
 	client := newWeb(t)
 	for i, d := range c.nodes {
-		client.check(t, d, object{"policy": "api", "key": "acme", "cost": 30})
+		client.check(t, d, object{"policy": "api", "key": "acme", "cost": 30, "request_id": d.name})
 		client.check(t, d, object{"policy": "other", "key": fmt.Sprint("key", i), "cost": 100})
 	}
+	var reserved struct{ ID string }
 	client.post(t.Context(), "http://"+c.nodes[0].http+"/v1/reserve",
-		object{"policy": "chat", "key": "unsettled", "cost": 7, "begin": true, "life": "1s"}, new(object))
+		object{"policy": "chat", "key": "abandoned", "cost": 100, "life": "1s"}, &reserved)
+	if reserved.ID == "" {
+		t.Fatal("nothing was reserved")
+	}
 	c.run(0, "override set other trial --quota 5/month --for 2s").wants(t, 0)
 	c.run(0, "breaker open other --for 2s").wants(t, 0)
 	c.run(1, "check chat bolt").wants(t, 0)
@@ -148,7 +152,7 @@ func TestBackgroundJobs(t *testing.T) {
 	// Expiry.
 	c.await(1, "audit --json", "limits.expire")
 	c.await(1, "top --json --once", "closed at its expiry")
-	c.await(1, strings.Replace(report, "api", "chat", 1), `"subject":"unsettled","usage":{"requests":"7"}`)
+	c.await(1, "check chat abandoned --json", `"allowed":true`)
 	c.await(1, "check chat bolt --json", "suspended")
 
 	// The name that forget-key erases is on no disk.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
 	"github.com/drossel-dev/drossel/node/internal/settings/apikeys"
 	"github.com/drossel-dev/drossel/node/internal/settings/audit"
@@ -20,6 +20,9 @@ import (
 
 // maxTopUpID bounds policy.TopUp.ID, in bytes.
 const maxTopUpID = 256
+
+// promisedIDs is how many IDs the manual says that a key remembers.
+const promisedIDs = 1000
 
 var errUnconfirmed = fmt.Errorf("%w: the top-up is not confirmed on the disk of the key's owner and at its replica: "+
 	"repeat it with the same id, and run drossel doctor if this persists", policy.ErrUnavailable)
@@ -37,6 +40,8 @@ type topUp struct {
 	name   policy.ListedKey
 	id     string
 	amount int64
+
+	warning string // from the latest attempt to write it
 }
 
 // Add implements node.Node.AddCredits.
@@ -59,6 +64,7 @@ func (c *Credits) Add(ctx context.Context, req *policy.TopUp) (res policy.TopUpR
 	used, format := usage[t.limit].Used, t.key.Plan.Policy.FormatCredits
 	return policy.TopUpResult{
 		Balance: format(granted - used), Granted: format(granted), Used: format(used), Repeated: repeated,
+		Warning: t.warning,
 	}, nil
 }
 
@@ -105,6 +111,26 @@ func (c *Credits) resolve(ctx context.Context, req *policy.TopUp) (*topUp, error
 	}, err
 }
 
+// formatOf returns the format in which this node may replace the stored text of a key.
+func (o *Overrides) formatOf(stored string) credits.Format {
+	return credits.FormatOf(stored, o.cl.Finalized(cluster.Version3))
+}
+
+// replayWarning says if an unknown ID may be that of a recent payment, which the key has forgotten because
+// it could not store more. Nothing tells such an ID from a new one.
+func replayWarning(account credits.Account, f credits.Format) string {
+	ids, hasForgotten := account.Remembered()
+	if !hasForgotten || ids >= promisedIDs {
+		return ""
+	}
+	text := fmt.Sprintf("the key remembers only its last %d payment IDs: if this payment is older, it was added again, "+
+		"so take it back and stop repeating payments", ids)
+	if f == credits.Short {
+		text += "; to remember 1,000, run drossel upgrade finalize"
+	}
+	return text
+}
+
 // write makes one attempt to store a top-up, and audits it.
 func (c *Credits) write(ctx context.Context, t *topUp) (granted int64, repeated bool, err error) {
 	o := c.overrides
@@ -114,24 +140,27 @@ func (c *Credits) write(ctx context.Context, t *topUp) (granted int64, repeated 
 	}
 	l, format := t.key.Plan.Group.Limits()[t.limit], t.key.Plan.Policy.FormatCredits
 	account := credits.Load(current.Text)
+	bounds := o.formatOf(current.Text)
+	t.warning = replayWarning(account, bounds)
 	if repeated, err = account.Add(l.Tag, t.id, t.amount); err != nil {
 		return 0, false, err
 	}
 	granted = l.Burst + account.Sum(l.Tag)
 	override, _ := credits.Cut(current.Text)
 	change := keystore.Change{
-		Entry: transport.Entry{ID: t.key.ID, Text: override + account.Stored()}, Name: t.name, Base: &current,
+		Entry: transport.Entry{ID: t.key.ID, Text: account.Join(override, bounds)}, Name: t.name, Base: &current,
 	}
 	switch {
 	case repeated: // the original may not be durable yet; with its number, the entry overwrites nothing
 		change.Entry, change.Base = current, nil
+		t.warning = ""
 	case granted < l.Burst:
 		return 0, false, fmt.Errorf("%w: the key's top-ups sum to %s: take back at most that",
 			policy.ErrInvalid, format(account.Sum(l.Tag)-t.amount))
 	case granted > bucket.MaxTokens:
 		return 0, false, fmt.Errorf("%w: a key can be granted at most %s in all: check the amount",
 			policy.ErrInvalid, format(bucket.MaxTokens))
-	case len(change.Text) > table.MaxEntryBytes:
+	case len(change.Text) > bounds.Bytes:
 		return 0, false, fmt.Errorf("%w: the key's override leaves no room for top-ups: shorten it", policy.ErrInvalid)
 	}
 	r := o.store.Apply(ctx, []keystore.Change{change})[0]

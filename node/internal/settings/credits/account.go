@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/bucket/wire"
 )
 
@@ -21,8 +22,30 @@ const (
 	trailerBytes = 3
 )
 
-// maxReceipts is how many top-ups of a key are recognized when they are repeated.
-const maxReceipts = 32
+// A Format bounds the stored text of a key.
+type Format struct {
+	// Receipts is how many top-ups are recognized when they are repeated.
+	Receipts int
+	// Bytes bounds the override and the account together.
+	Bytes int
+}
+
+// The formats have the same encoding. Release 0.4 reads only Short, and keeps minReceipts when it adds one.
+var (
+	Short = Format{Receipts: 100, Bytes: table.MaxEntryBytes}
+	Long  = Format{Receipts: 1024, Bytes: 24 << 10} // the most that packages table and transport decode
+)
+
+const minReceipts = 32
+
+// FormatOf returns the format in which to replace a stored text. Nodes learn at different moments that
+// their cluster is finalized, so a text that is already Long stays so.
+func FormatOf(stored string, finalized bool) Format {
+	if finalized || len(stored) > Short.Bytes || len(Load(stored).receipts) > Short.Receipts {
+		return Long
+	}
+	return Short
+}
 
 // An Account holds the top-ups of one key. The zero value has none.
 type Account struct {
@@ -111,6 +134,29 @@ func (a Account) IsTakenBack() bool {
 	return len(a.receipts) > 0 && a.receipts[len(a.receipts)-1].amount < 0
 }
 
+// Remembered returns the number of IDs that are recognized, and whether earlier ones were forgotten. It
+// misses forgotten top-ups that sum to zero.
+func (a Account) Remembered() (ids int, hasForgotten bool) {
+	var difference int64
+	for _, sum := range a.sums {
+		difference += sum.amount
+	}
+	for _, receipt := range a.receipts {
+		difference -= receipt.amount
+	}
+	return len(a.receipts), difference != 0
+}
+
+// Join returns the stored text of an override and the account, without the oldest receipts that exceed
+// f. The text is longer than f.Bytes if the override leaves no room for minReceipts.
+func (a Account) Join(override string, f Format) string {
+	a.receipts = a.receipts[max(len(a.receipts)-f.Receipts, 0):]
+	for len(a.receipts) > minReceipts && len(override)+len(a.Stored()) > f.Bytes {
+		a.receipts = a.receipts[1:]
+	}
+	return override + a.Stored()
+}
+
 // Add records a top-up of the limit with a tag, unless it is a repetition. The error is
 // policy.ErrTopUpConflict.
 func (a *Account) Add(tag uint64, id string, amount int64) (repeated bool, err error) {
@@ -123,7 +169,7 @@ func (a *Account) Add(tag uint64, id string, amount int64) (repeated bool, err e
 	default:
 		return false, policy.ErrTopUpConflict
 	}
-	a.receipts = append(a.receipts[max(len(a.receipts)+1-maxReceipts, 0):], receipt)
+	a.receipts = append(a.receipts, receipt)
 	if i := index(a.sums, tag); i >= 0 {
 		a.sums[i].amount += amount
 	} else {

@@ -3,29 +3,45 @@ package credits
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 )
 
 func TestAccountRemembersRecentIDs(t *testing.T) {
-	const override = `{"tier":"pro"}`
-	stored := override
-	add := func(id int) bool {
-		a := Load(stored)
-		repeated, err := a.Add(7, fmt.Sprint(id), 10)
-		if err != nil {
-			t.Fatal(err)
+	const amount = 1 << 42
+	for _, c := range []struct {
+		override string
+		format   Format
+		want     int
+	}{
+		{`{"tier":"pro"}`, Short, 100},
+		{strings.Repeat("x", 1500), Short, 35},
+		{strings.Repeat("x", 2048), Long, 1024},
+	} {
+		stored := c.override
+		add := func(id int) bool {
+			a := Load(stored)
+			repeated, err := a.Add(7, fmt.Sprint(id), amount)
+			if stored = a.Join(c.override, c.format); err != nil || len(stored) > c.format.Bytes {
+				t.Fatalf("%d bytes, %v", len(stored), err)
+			}
+			return repeated
 		}
-		stored = override + a.Stored()
-		return repeated
-	}
-	for id := range maxReceipts + 1 {
-		add(id)
-	}
-	if !add(1) || add(0) {
-		t.Errorf("want exactly the last %d IDs to be remembered", maxReceipts)
-	}
-	if rest, _ := Cut(stored); rest != override || Load(stored).Sum(7) != 340 || Load(stored).Sum(8) != 0 {
-		t.Errorf("got %q and %+v", rest, Load(stored))
+		for id := range c.want + 1 {
+			if ids, hasForgotten := Load(stored).Remembered(); ids != id || hasForgotten {
+				t.Fatalf("after %d top-ups, %d are remembered; forgotten: %t", id, ids, hasForgotten)
+			}
+			add(id)
+		}
+		if _, hasForgotten := Load(stored).Remembered(); !hasForgotten || !add(1) || add(0) {
+			t.Errorf("want exactly the last %d IDs to be remembered", c.want)
+		}
+		if rest, _ := Cut(stored); rest != c.override || Sum(stored, 7) != int64(c.want+2)*amount || Sum(stored, 8) != 0 {
+			t.Errorf("got %q and %+v", rest, Load(stored))
+		}
+		if got := FormatOf(stored, false); got != c.format {
+			t.Errorf("an unfinalized node continues in %+v, want %+v", got, c.format)
+		}
 	}
 }
 

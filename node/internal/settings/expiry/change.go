@@ -65,7 +65,7 @@ func (s Schedule) Apply(r Request, merge Merge) (res Result, err error) {
 	if err := res.resolve(merge); err != nil {
 		return res, err
 	}
-	if len(res.layers) > maxLayers || len(res.Stored()) > table.MaxEntryBytes {
+	if len(res.layers) > maxLayers || len(res.Stored())-len(res.account) > table.MaxEntryBytes {
 		return res, fmt.Errorf("a key can have at most %d temporary overrides, of %d bytes in all: "+
 			"end them with drossel override rm --temporary, and set fewer", maxLayers, table.MaxEntryBytes)
 	}

@@ -98,7 +98,7 @@ export interface LimitUsage {
   overage: number;
   maxOverage: number;
   renews?: string;
-  credits?: Omit<Credits, "repeated">;
+  credits?: Omit<Credits, "repeated" | "warning">;
 }
 
 export interface HistoryQuery {
@@ -131,4 +131,6 @@ export interface Credits {
   used: string;
   /** The ID was known, so nothing was added. */
   repeated: boolean;
+  /** Set if this may repeat a recent top-up whose ID the key has forgotten. */
+  warning?: string;
 }
