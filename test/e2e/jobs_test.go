@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -13,7 +14,9 @@ import (
 	"testing"
 	"time"
 
+	drossel "github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/meter/webhook"
+	"github.com/drossel-dev/drossel/node/store"
 	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/receiver"
 )
@@ -49,13 +52,13 @@ func (c *slowCluster) write(path, text string) {
 	}
 }
 
-func (c *slowCluster) start(auditRetention string, indexes ...int) {
+func (c *slowCluster) start(indexes ...int) {
 	for _, i := range indexes {
 		c.nodes[i] = launch(c.t, command{swift: true}, "--name", fmt.Sprint("n", i), "--label", c.t.Name(),
 			"--gossip", c.seeds[i], "--peer", "127.0.0.1:0", "--grpc", "127.0.0.1:0", "--http", "127.0.0.1:0",
 			"--join", strings.Join(c.seeds, ","), "--join-timeout", "3s", "--deadline", "5s", "--secret-file", c.secret,
 			"--policy", c.policies, "--data-dir", c.path(i), "--usage-interval", "1s", "--usage-retention", "90d",
-			"--audit-retention", auditRetention, "--webhook-url", c.webhook, "--webhook-secret-file", c.token)
+			"--webhook-url", c.webhook, "--webhook-secret-file", c.token)
 	}
 	for _, i := range indexes {
 		c.nodes[i].ready(c.t)
@@ -65,6 +68,18 @@ func (c *slowCluster) start(auditRetention string, indexes ...int) {
 
 func (c *slowCluster) run(i int, line string) result {
 	return run(c.t, append(strings.Fields(line), "--addr", c.nodes[i].http)...)
+}
+
+// inStore opens the data directory of a stopped node.
+func (c *slowCluster) inStore(i int, do func(*store.Store) error) {
+	c.t.Helper()
+	s, err := store.Open(c.path(i), nil)
+	if err == nil {
+		err = errors.Join(do(s), s.Close())
+	}
+	if err != nil {
+		c.t.Fatal(err)
+	}
 }
 
 // await repeats a command until it prints want.
@@ -114,7 +129,7 @@ func TestBackgroundJobs(t *testing.T) {
 	for _, name := range aged {
 		c.write(name, "")
 	}
-	c.start("1h", 0, 1, 2)
+	c.start(0, 1, 2)
 	client := newWeb(t)
 	for i, d := range c.nodes {
 		client.check(t, d, object{"policy": "api", "key": "acme", "cost": 30, "request_id": d.name})
@@ -169,7 +184,7 @@ func TestBackgroundJobs(t *testing.T) {
 	if err := os.RemoveAll(c.path(2)); err != nil {
 		t.Fatal(err)
 	}
-	c.start("1h", 2)
+	c.start(2)
 	c.run(0, report).wants(t, 1, `"complete":false`, `"node":"n2"`)
 	c.await(0, "top --json --once", "n2 ")
 
@@ -186,14 +201,23 @@ func TestBackgroundJobs(t *testing.T) {
 			}
 		}
 	}
-	c.start("1s", 0, 1, 2)
+	longAgo := time.Date(2001, 1, 1, 0, 0, 0, 0, time.UTC)
+	c.inStore(0, func(s *store.Store) error {
+		return s.KeepAudit("limits", []drossel.AuditRecord{{Time: longAgo}}, time.Time{}, 1000)
+	})
+	c.start(0, 1, 2)
 	for i := range c.nodes {
 		c.run(i, fmt.Sprint("check other key", i)).wants(t, 1)
 	}
 	c.run(0, "check chat bolt --json").wants(t, 1, "suspended")
-	if got := c.run(0, "audit --json").stdout; strings.Contains(got, "bolt") {
-		t.Errorf("the audit log has expired records: %s", got)
-	}
+	c.nodes[0].kill(t)
+	c.inStore(0, func(s *store.Store) error {
+		oldest, err := s.Audit("limits", time.Time{}, 1)
+		if len(oldest) == 0 || oldest[0].Time.Equal(longAgo) {
+			t.Errorf("the audit log starts with %+v, want a record of today", oldest)
+		}
+		return err
+	})
 }
 
 // jobFunctions returns the functions in node/JOBS.md that every node of a slowCluster runs.
