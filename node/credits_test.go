@@ -152,8 +152,8 @@ func TestReplayOfPayments(t *testing.T) {
 			// Overrides keep the IDs, and never make an entry that release 0.4 cannot read.
 			var refused error
 			for i := 1; i <= 8 && refused == nil; i++ {
-				text := fmt.Sprintf(`{"limits": [{"name": "requests", "rate": "%d/s"}], "expires_at": %q}`,
-					100+i, time.Now().Add(time.Duration(10-i)*time.Hour).Format(time.RFC3339))
+				text := fmt.Sprintf(`{"limits": [{"name": "requests", "rate": "%d/s", "burst": 123456789}], "expires_at": %q}`,
+					100_001+i, time.Now().Add(time.Duration(10-i)*time.Hour).Format(time.RFC3339))
 				refused = s.SetLimits(t.Context(), []policy.KeyLimits{{Policy: "prepaid", Key: "acme", Text: text}})[0].Err
 			}
 			if c.unfinalized != (refused != nil) || refused != nil && !strings.Contains(refused.Error(), "upgrade finalize") {
