@@ -78,8 +78,8 @@ func (s *Service) replicate(ctx context.Context) (allAnswered bool, err error) {
 	if len(s.store.List()) == 0 {
 		return true, nil
 	}
-	c := s.listWith(ctx, listRequest{days: allDays, ForCopies: true, Current: s.store.Current()}, s.connected())
-	err = s.store.Witness(c.own()...)
+	c := s.listWith(ctx, listRequest{days: allDays, ForCopies: true, Current: totals.Current(s.store)}, s.connected())
+	err = totals.Witness(s.store, c.writers())
 	allAnswered = true
 	today := totals.Day(time.Now())
 	for node, listErr := range c.errs {
@@ -101,12 +101,13 @@ func (s *Service) replicate(ctx context.Context) (allAnswered bool, err error) {
 	return allAnswered, err
 }
 
-// own returns the shards that the listed nodes have written themselves.
-func (c catalog) own() (all []totals.Sighting) {
+// writers returns the shards that the listed nodes have written themselves, with those nodes.
+func (c catalog) writers() map[totals.ID]string {
+	all := make(map[totals.ID]string)
 	for node, l := range c.listings {
 		for _, sh := range l.Shards {
 			if sh.Own {
-				all = append(all, totals.Sighting{Node: node, ID: sh.ID})
+				all[sh.ID] = node
 			}
 		}
 	}

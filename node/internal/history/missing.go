@@ -35,9 +35,9 @@ func (c catalog) missing(policy string, d days) []overview.HistoryGap {
 		for _, member := range newest.Members {
 			seen[attendance{member, day}] = true
 		}
-		for _, other := range newest.Witnessed {
-			if c.shards[other.ID] == nil && c.errs[other.Node] == nil {
-				add(other.Node, "no reachable node has its history", day, totals.NextDay(day))
+		for other, writer := range newest.Witnessed {
+			if c.shards[other] == nil && c.errs[writer] == nil {
+				add(writer, "no reachable node has its history", day, totals.NextDay(day))
 			}
 		}
 		used := c.best(id)

@@ -117,8 +117,8 @@ func (s *Service) serveList(from transport.Hello, q listRequest) (listing, error
 	if s.store == nil {
 		return listing{Disabled: true}, nil
 	}
-	_ = s.attend()                                                     // run repeats it, and logs the error
-	_ = s.store.Witness(totals.Sighting{Node: from.ID, ID: q.Current}) // likewise, at its next copy
+	_ = s.attend()                                                        // run repeats it, and logs the error
+	_ = totals.Witness(s.store, map[totals.ID]string{q.Current: from.ID}) // likewise, at its next copy
 	shards := slices.DeleteFunc(s.store.List(), func(sh totals.Shard) bool {
 		overlaps := func(g totals.Gap) bool { return g.Overlaps(q.From, q.Until) }
 		return !q.contains(sh.ID.Day()) && !slices.ContainsFunc(sh.Gaps, overlaps)

@@ -51,16 +51,10 @@ type Header struct {
 	Members  []string `json:",omitempty"` // the other nodes that the writer saw that day
 	Schemes  []Scheme `json:",omitempty"`
 	Gaps     []Gap    `json:",omitempty"`
-	// Witnessed lists the shards of the same day that other nodes were seen to write.
-	Witnessed []Sighting `json:",omitempty"`
+	// Witnessed has the shards of the same day that other nodes were seen to write, with their writers.
+	Witnessed map[ID]string `json:",omitempty"`
 	// Lost, if not empty, is the reason why this holder no longer has the sums.
 	Lost string `json:",omitempty"`
-}
-
-// A Sighting names a shard and its writer.
-type Sighting struct {
-	Node string
-	ID   ID
 }
 
 // A Scheme says which attributes the subjects of a policy came from during some part of the day.

@@ -142,31 +142,6 @@ func (s *Store) Attend(node string, members []string, schemes []Scheme, gaps ...
 	return s.update(sh, nil)
 }
 
-// Current returns the shard that this process is writing today, or "" if it has none yet.
-func (s *Store) Current() ID {
-	sh, _ := s.get(idOf(Day(time.Now()), s.cfg.Stream))
-	return sh.ID
-}
-
-// Witness records in the current shard, if there is one, that other nodes have shards of the same day.
-// It ignores those of other days.
-func (s *Store) Witness(shards ...Sighting) error {
-	s.writeMu.Lock()
-	defer s.writeMu.Unlock()
-	sh, ok := s.get(s.Current())
-	known := len(sh.Witnessed)
-	for _, other := range shards {
-		if other.Node != "" && other.Node != s.node && other.ID.Day() == sh.ID.Day() {
-			sh.Witnessed = union(sh.Witnessed, other)
-		}
-	}
-	if !ok || len(sh.Witnessed) == known {
-		return nil
-	}
-	s.urgent.Store(true) // a new process may have lost the copies that its predecessor held
-	return s.update(sh, nil)
-}
-
 // lastOwnDay returns the latest day before the given one that has an own shard, or "".
 func (s *Store) lastOwnDay(before string) string {
 	for _, sh := range slices.Backward(s.List()) {
