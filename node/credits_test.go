@@ -131,12 +131,23 @@ func TestLowBalanceNotifiesOncePerTopUp(t *testing.T) {
 }
 
 func TestReplayOfPayments(t *testing.T) {
+	var named, overridden []string // limits whose override does not fit into 2 KiB beside 100 IDs
+	for i := range 6 {
+		name := fmt.Sprint(strings.Repeat("n", 60), i)
+		named = append(named, name+": 1/s")
+		overridden = append(overridden, fmt.Sprintf(`{"name": %q, "rate": "100001/s", "burst": 123456789}`, name))
+	}
+	text := `{"limits": [` + strings.Join(overridden, ", ") + "]}"
+	set, err := policy.Parse("limits.yaml", []byte(strings.Replace(prepaidPolicies, "}}}}", "}, "+strings.Join(named, ", ")+"}}}", 1)))
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct {
 		unfinalized        bool
 		payments, warnings int
 		balance            string
 	}{{false, 160, 0, "3205"}, {true, 100, 0, "2005"}, {true, 101, 101, "4045"}} {
-		inShop(t, func(cfg *node.Config) { cfg.Unfinalized = c.unfinalized }, func(t *testing.T, s *shop) {
+		inShop(t, func(cfg *node.Config) { cfg.Policies, cfg.Unfinalized = set, c.unfinalized }, func(t *testing.T, s *shop) {
 			warnings := 0
 			for i := range 2 * c.payments {
 				res, err := s.AddCredits(t.Context(),
@@ -150,16 +161,12 @@ func TestReplayOfPayments(t *testing.T) {
 				t.Errorf("%+v: got %d warnings", c, warnings)
 			}
 			// Overrides keep the IDs, and never make an entry that release 0.4 cannot read.
-			var refused error
-			for i := 1; i <= 8 && refused == nil; i++ {
-				text := fmt.Sprintf(`{"limits": [{"name": "requests", "rate": "%d/s", "burst": 123456789}], "expires_at": %q}`,
-					100_001+i, time.Now().Add(time.Duration(10-i)*time.Hour).Format(time.RFC3339))
-				refused = s.SetLimits(t.Context(), []policy.KeyLimits{{Policy: "prepaid", Key: "acme", Text: text}})[0].Err
-			}
+			refused := s.SetLimits(t.Context(), []policy.KeyLimits{{Policy: "prepaid", Key: "acme", Text: text}})[0].Err
 			if c.unfinalized != (refused != nil) || refused != nil && !strings.Contains(refused.Error(), "upgrade finalize") {
-				t.Errorf("%+v: overrides end with %v", c, refused)
+				t.Errorf("%+v: the override has the error %v", c, refused)
 			}
 			s.must(s.add("20", "pay_1"))
+			s.must(s.SetLimits(t.Context(), []policy.KeyLimits{{Policy: "prepaid", Key: "acme"}})[0].Err)
 			s.wants(c.balance)
 		})
 	}
