@@ -64,8 +64,9 @@ type customerImport struct {
 func (im *customerImport) format() importFormat {
 	return importFormat{
 		columns: importColumns{
-			names:   []string{"customer", "tier", "billing_day", "suspended", "active", "remove"},
-			aliases: map[string]string{"id": "customer", "tenant": "customer", "plan": "tier", "enabled": "active"},
+			names:     []string{"customer", "tier", "billing_day", "suspended", "active", "remove"},
+			aliases:   map[string]string{"id": "customer", "tenant": "customer", "plan": "tier", "enabled": "active"},
+			opposites: map[string]string{"active": "suspended", "suspended": "active"},
 			suspects: []suspectColumn{
 				{negatedRestriction, "active"},
 				{negatedPermission, "suspended"},

@@ -28,6 +28,8 @@ type importColumns struct {
 	// suspects matches names that may stand for one of the columns, but not for certain. Ignoring such
 	// a column could grant more access than intended.
 	suspects []suspectColumn
+	// opposites maps a column to the one with the inverse meaning, which a hint names too.
+	opposites map[string]string
 }
 
 // A suspectColumn is a pattern of header names, and the column that they may stand for.
@@ -81,7 +83,11 @@ func (c *importColumns) readHeader(cells []string) (columns, ignored []string, e
 		column := c.find(text)
 		if at := slices.Index(columns, column); column == "" {
 			if near := c.nearest(normalizeColumn(text)); near != "" {
-				return nil, nil, fmt.Errorf("unknown column %q: did you mean %q? If it is unrelated, rename it", text, near)
+				hint := strconv.Quote(near)
+				if opposite := c.opposites[near]; opposite != "" {
+					hint += fmt.Sprintf(" (the opposite of %q)", opposite)
+				}
+				return nil, nil, fmt.Errorf("unknown column %q: did you mean %s? If it is unrelated, rename it", text, hint)
 			}
 			ignored = append(ignored, strconv.Quote(text))
 		} else if at >= 0 && normalizeColumn(cells[at]) == normalizeColumn(text) {
