@@ -20,6 +20,10 @@ Members without a quorum continue on their own after --recover-after, but limits
 "on_unreachable: deny" stay closed until you remove the missing members. So do keys
 whose owner and replica are both missing, until --recover-after has passed.
 
+The command also gives up the API keys, customer records, overrides and top-ups that
+only the member's data directory has, if the cluster waits for them. A member that is
+back with an empty directory then stays a member.
+
 Never remove a member that is still running behind a network partition: both sides would
 decide, and admit up to twice the limit.
 

@@ -124,6 +124,16 @@ groups:
           summary: Replicas are incomplete at {{ $labels.instance }}, so a crash would lose counts.
           description: Run drossel doctor. Stop no node until this has passed.
 
+      - alert: DrosselSettingsMissing
+        expr: drossel_settings_missing_partitions > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: API keys, customers or top-ups at {{ $labels.instance }} wait for the data of {{ $labels.member }}.
+          description: >-
+            Start {{ $labels.member }} with its former data directory.
+            If that is lost, give it up with drossel members rm {{ $labels.member }}.
+
       - alert: DrosselDiskFilling
         expr: drossel_disk_free_bytes < drossel_disk_size_bytes / 10 < 2^30
         for: 5m

@@ -144,6 +144,9 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	gauge(fenced, o.Fenced.Seconds())
 	counter(quorumRecoveries, o.Heals)
 	gauge(failingClosed, oneIf(o.Closed))
+	for member, partitions := range s.MissingSettings {
+		gauge(missingSettings, float64(partitions), member)
+	}
 	gauge(partitionStates, float64(o.Open), "open")
 	gauge(partitionStates, float64(o.Claimed), "claimed")
 	gauge(partitionStates, float64(o.Frozen), "frozen")

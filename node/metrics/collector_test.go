@@ -94,6 +94,7 @@ func (counted) Stats() node.Stats {
 		OtherLimits:    90,
 		DenialsByRoute: map[string]uint64{"/v1/*": 301}, DenialsByTier: map[string]uint64{"pro": 302},
 		Exempt: 84, NoPolicy: 85, MissingKey: 86, MisspeltTier: 92, TimedOut: 250, APIKeys: map[policy.KeyVerdict]uint64{policy.KeyRevoked: 93}, ClusterVersion: 96, Edition: 87, PolicyChanges: 88, PoliciesRefused: 89, OutdatedMembers: 94,
+		MissingSettings: map[string]int{"n2": 7},
 		Ownership: node.OwnershipStats{
 			Given: 61, Received: 62, Minted: 70, Blank: 7, Losses: 63, Fences: 64, Renewals: 65, Outbid: 66,
 			Fenced: 5 * time.Second, Heals: 95, Closed: true,
@@ -189,7 +190,7 @@ func TestCollectorOfOwnership(t *testing.T) {
 		"ownership_moves_total given": 61, "ownership_moves_total received": 62,
 		"ownership_mints_total copy": 63, "ownership_mints_total nothing": 7,
 		"ownership_losses_confirmed_total": 63, "ownership_fences_total": 64, "ownership_renewals_total": 65,
-		"ownership_fenced_seconds": 5, "ownership_heals_total": 95, "ownership_closed": 1,
+		"ownership_fenced_seconds": 5, "ownership_heals_total": 95, "ownership_closed": 1, "settings_missing_partitions n2": 7,
 		"ownership_outbid_total": 66, "ownership_authority_seconds": 0.25, "ownership_partitions open": 71,
 		"ownership_partitions claimed": 72, "ownership_partitions frozen": 73, "ownership_partitions copy": 74,
 		"replication_uncopied_partitions": 75, "replication_snapshots": 76, "replication_lag_seconds": 1.5,

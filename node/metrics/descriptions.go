@@ -197,6 +197,8 @@ var (
 		"Times that this node led a recovery from the loss of quorum.")
 	failingClosed = desc("ownership_closed",
 		"1 while limits with on_unreachable: deny fail closed because missing members may be deciding too, else 0.")
+	missingSettings = desc("settings_missing_partitions",
+		"Partitions of this node whose settings are unknown, by the member whose data they wait for.", "member")
 	partitionStates = desc("ownership_partitions",
 		"Partitions by their state at this node.", "state")
 	handoffDuration = desc("ownership_transfer_duration_seconds",
@@ -241,7 +243,7 @@ func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 		tableBound, tableFailoverBytes, replicaBytes, incompleteReplicas, diskFree, diskSize,
 
 		handoffs, takeovers, lossesConfirmed, fences, rejoins, outbid, authority, fenced, quorumRecoveries,
-		failingClosed, partitionStates, handoffDuration, ownershipMessages, ownershipMessageBytes,
+		failingClosed, missingSettings, partitionStates, handoffDuration, ownershipMessages, ownershipMessageBytes,
 		unreplicatedPartitions, snapshots, replicationLag, replicationSentBytes, replicationOutOfMemory,
 
 		limitDenials, routeDenials, tierDenials, limitKeys, policyDigest, policyError,

@@ -109,6 +109,13 @@ func (m *Machine) stepElectorate(now bucket.Instant) {
 	if e.resolved || e.list.Empty() {
 		return
 	}
+	// A restarted member reports the list on its disk. That may lack the latest change, but the quorums of
+	// consecutive lists intersect.
+	hasSameList := len(m.cfg.Apart) == 0 && slices.Equal(m.cfg.Former, e.list.members)
+	if hasSameList && m.Member() && !slices.Contains(e.reported, m.self.ID) {
+		e = e.union(electorate{list: e.list, reported: []string{m.self.ID}})
+		m.setElectorate(e)
+	}
 	if !e.satisfiedBy(m.list) {
 		m.minorityUntil = now + max(2*withDrift(m.fence()), 2*bucket.Instant(electorateInterval))
 	}

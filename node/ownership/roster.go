@@ -99,4 +99,6 @@ type Roster struct {
 	Apart []string `json:"apart,omitempty"`
 	// Zones has the availability zones of those members that have one.
 	Zones Zones `json:"zones,omitempty"`
+	// Settings records which settings this node's disk has. It is opaque, and must be stored unchanged.
+	Settings []byte `json:"settings,omitempty"`
 }

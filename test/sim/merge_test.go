@@ -247,6 +247,12 @@ func TestMergeKeepsResets(t *testing.T) {
 		l := newQuotas(t, 5, true)
 		heal := l.cut("n4", "n5")
 		time.Sleep(4 * time.Second)
+		for _, name := range []string{"n4", "n5"} { // erasing a key removes its override, so the settings must be known
+			if err := l.get("n2").ForgetMember(name); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(2 * time.Second)
 		for i := range quotaKeys {
 			f, err := l.get("n2").ForgetKey(context.Background(), node.KeyToForget{Policy: "open", Parts: []string{fmt.Sprint("k", i)}})
 			if err != nil || f.Keys[0].Error != "" {

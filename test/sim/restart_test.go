@@ -313,8 +313,8 @@ func TestRepeatedClusterRestarts(t *testing.T) {
 }
 
 // TestOnlyOneNodeRestarts restarts one of three nodes. After a crash the others may still be deciding, so it
-// waits until an operator removes them. After a graceful stop they cannot be, so it continues after a while, and
-// reports what it waits for until then.
+// waits until an operator removes them. After a graceful stop they cannot be, so it decides limits after a while,
+// and reports what it waits for until then.
 func TestOnlyOneNodeRestarts(t *testing.T) {
 	for _, left := range []bool{false, true} {
 		t.Run(fmt.Sprint("left=", left), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { backAlone(t, left) }) })
@@ -354,7 +354,10 @@ func backAlone(t *testing.T, left bool) {
 		}
 	}
 	began := time.Now()
-	for l.get("n2").Status().Waits != "" {
+	for waits := l.get("n2").Status().Waits; waits != ""; waits = l.get("n2").Status().Waits {
+		if left && strings.Contains(waits, "is missing settings") { // the others may have changed some since
+			break
+		}
 		if time.Since(began) > time.Minute {
 			t.Fatalf("it still %s", l.get("n2").Status().Waits)
 		}

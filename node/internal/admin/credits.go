@@ -165,7 +165,8 @@ func (c *Credits) write(ctx context.Context, t *topUp) (granted int64, repeated 
 	}
 	r := o.store.Apply(ctx, []keystore.Change{change})[0]
 	// A new owner may have confirmed only that it has a later entry, which need not include this one.
-	if r.Err == nil && (!o.store.IsDurable(r) || r.Owner != owner) {
+	unsafe := r.Err == nil && (!o.store.IsDurable(r) || r.Owner != owner)
+	if unsafe || errors.Is(r.Err, keystore.ErrUnconfirmed) {
 		r.Err = errUnconfirmed
 	}
 	if !repeated && !errors.Is(r.Err, keystore.ErrConflict) {

@@ -215,7 +215,7 @@ func (cs *Customers) addKeyUsage(ctx context.Context, p *policy.Policy, req poli
 		return err
 	}
 	id, _ := apikeys.BucketID(cs.cl, p, &req) // Of has accepted the key
-	stored, _, err := cs.cfg.Store.Get(ctx, id)
+	stored, _, err := cs.cfg.Store.Find(ctx, id)
 	if err != nil {
 		return err
 	}

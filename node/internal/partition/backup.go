@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/drossel-dev/drossel/node/internal/partition/custody"
 )
 
 var errNotOpen = errors.New("it is moving, or has not been loaded from disk yet")
@@ -34,7 +36,13 @@ func (m *Manager) completeState(part int) (*partitionState, error) {
 	if !m.decides(part) || m.partitions[part].recovery != nil {
 		return nil, errNotOpen
 	}
-	if nodes := m.merger.Unmerged(part); len(nodes) > 0 {
+	nodes := m.merger.Unmerged(part)
+	if m.custody.State(part) != custody.Known {
+		if nodes = m.custody.Awaited(part); len(nodes) == 0 {
+			return nil, errNotOpen
+		}
+	}
+	if len(nodes) > 0 {
 		return nil, fmt.Errorf("its state may be only on %s: start them, or run drossel members rm for each that is gone",
 			strings.Join(nodes, " and "))
 	}

@@ -7,76 +7,133 @@ import (
 	"sync"
 	"time"
 
+	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node/internal/base/clock"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/partition/custody"
 )
 
-// Overrides and API keys, the entries of a table, are stored apart from the buckets. A disk counts
-// as read only once its entries are in the table too, or valid API keys would be rejected.
+// Settings, the entries of a table, are stored apart from the buckets. Package custody decides whose
+// entries a partition needs, and this file loads them.
 
 // loadCheckInterval is how often a node whose entries are being loaded is checked for silence.
 const loadCheckInterval = time.Second
 
-// loadEntries loads the entries of recovering partitions from the disks in found. Nodes that fail
-// are moved to found.missing.
-func (m *Manager) loadEntries(ctx context.Context, waiting map[int]*recovery, found *diskContents) {
-	parts := slices.Sorted(maps.Keys(waiting))
-	isCurrent := func(part int) bool { return m.partitions[part].recovery == waiting[part] }
+// Settings is the Manager's access to the component that stores entries.
+type Settings interface {
+	// HasDisk reports whether this node persists entries.
+	HasDisk() bool
+	// Load passes the entries that a node has stored to put. It may block.
+	Load(ctx context.Context, node string, parts []int, put func(part int, entries []table.Entry)) error
+	// Save writes the entries that have changed to disk, and reports whether all are there.
+	Save() bool
+	// Offer sends the entries that this node has stored for a partition to its owner, which may lack
+	// some. It does not block.
+	Offer(part int)
+	// Stash stores the entries of the tables in memory, unless there is a disk. It does not block.
+	Stash()
+}
+
+func (m *Manager) newCustody() *custody.Tracker {
+	return custody.New(custody.Config{
+		Name: m.cfg.Name, Boot: m.cfg.Boot, HasDisk: m.cfg.Settings.HasDisk(), KeepsRoster: m.cfg.Disk != nil,
+		FailureTimeout: m.cfg.FailureTimeout, Timer: m.timer, Peers: m.cfg.Peers, Mux: m.cfg.Mux,
+		Lock: &m.mu, Owned: m.tables[owned].Ledgers, Replicas: m.tables[replica].Ledgers,
+		Observe: func() { m.step(func(bucket.Instant) {}) },
+		IsOpen:  func(part int) bool { return m.partitions[part].open },
+		Changed: func(part int, marked bool) {
+			m.merger.WithholdCredits(part, marked)
+			m.noteLedgerChange(part)
+		},
+		Load: m.loadEntries,
+		Save: m.SaveRoster,
+		OfferAll: func() {
+			for part := range m.cfg.Partitions {
+				m.cfg.Settings.Offer(part)
+			}
+		},
+	})
+}
+
+// Custody returns the component that knows whether the settings of partitions are complete.
+func (m *Manager) Custody() *custody.Tracker { return m.custody }
+
+// MissingSettings returns, for each node whose disk is awaited, the number of this node's partitions whose
+// settings wait for it.
+func (m *Manager) MissingSettings() map[string]int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.custody.Missing()
+}
+
+// stashIfCutOff keeps the settings of a node without a disk, once it has been without authority for so long
+// that others may take over its partitions from nothing. m.mu must be held.
+func (m *Manager) stashIfCutOff(now bucket.Instant) {
+	until := bucket.Instant(m.authority.Load())
+	if now > until && m.hadAuthority && m.stashedAfter != until && now-until > bucket.Instant(m.TakeoverTime(1)) {
+		m.stashedAfter = until
+		m.cfg.Settings.Stash()
+	}
+}
+
+// loadEntries implements custody.Config.Load.
+func (m *Manager) loadEntries(ctx context.Context, nodes []string, parts []int, accepts func(int) bool) []string {
+	// A sweep may remove old tombstones before all disks are read, so they are applied once more at the end.
+	oldTombstones := make(map[int][]table.Entry)
+	oldest := uint64(time.Now().Add(time.Hour - table.RemovedFor).UnixMicro())
+	load := func(node string) (cluster.None, error) {
+		return cluster.None{}, m.loadFrom(ctx, node, parts, func(part int, entries []table.Entry) {
+			m.mu.Lock()
+			defer m.mu.Unlock()
+			if !accepts(part) {
+				return
+			}
+			m.owned.LoadEntries(part, entries, node == m.cfg.Name)
+			for _, e := range entries {
+				if e.Text == "" && e.Number < oldest {
+					oldTombstones[part] = append(oldTombstones[part], e)
+				}
+			}
+		})
+	}
+	var read []string
 	// This node's disk comes first, so that its entries are not written to it again.
-	if err := m.loadEntriesFrom(ctx, m.cfg.Name, parts, isCurrent); err != nil && ctx.Err() == nil {
-		m.log.Error("cannot read overrides and API keys from this node's disk, so only the other nodes' disks "+
-			"are used; check the health of the disk", "error", err)
-	}
-	others := slices.DeleteFunc(slices.Clone(found.nodes), func(node string) bool { return node == m.cfg.Name })
-	_, errs := cluster.FanOut(others, func(node string) (cluster.None, error) {
-		return cluster.None{}, m.loadEntriesFrom(ctx, node, parts, isCurrent)
-	})
-	found.nodes = slices.DeleteFunc(found.nodes, func(node string) bool { return errs[node] != nil })
-	found.missing = append(found.missing, slices.Sorted(maps.Keys(errs))...)
-}
-
-// loadLateEntries loads the entries of open partitions from a disk that their recovery has missed.
-func (m *Manager) loadLateEntries(ctx context.Context, node string, parts []int) error {
-	var closed error
-	err := m.loadEntriesFrom(ctx, node, parts, func(part int) bool {
-		if !m.partitions[part].open {
-			closed = table.ErrClosed
+	if slices.Contains(nodes, m.cfg.Name) {
+		if _, err := load(m.cfg.Name); err == nil {
+			read = append(read, m.cfg.Name)
+		} else if ctx.Err() == nil {
+			m.log.Error("cannot read overrides and API keys from this node's disk, so only the other nodes' disks "+
+				"are used; check the health of the disk", "error", err)
 		}
-		return m.partitions[part].open
-	})
-	if err != nil {
-		return err
 	}
-	return closed
+	others := slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return node == m.cfg.Name })
+	replies, _ := cluster.FanOut(others, load)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for part, entries := range oldTombstones {
+		if accepts(part) {
+			m.owned.LoadEntries(part, entries, false)
+		}
+	}
+	return slices.AppendSeq(read, maps.Keys(replies))
 }
 
-// loadEntriesFrom loads the entries on one node's disk into those partitions for which accepts
-// returns true. accepts is called with m.mu held. A slow node is waited for, and a silent one is not.
-func (m *Manager) loadEntriesFrom(ctx context.Context, node string, parts []int, accepts func(part int) bool) error {
-	if m.cfg.LoadEntries == nil {
-		return nil
-	}
+// loadFrom passes the entries of one node to put. A slow node is waited for, and a silent one is not.
+func (m *Manager) loadFrom(ctx context.Context, node string, parts []int, put func(int, []table.Entry)) error {
 	var watcher sync.WaitGroup
 	defer watcher.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	local := node == m.cfg.Name
 	watcher.Go(func() {
 		wasSilent := false
 		clock.Poll(ctx, loadCheckInterval, func() {
-			silent := !local && m.isSilent(node)
+			silent := node != m.cfg.Name && m.isSilent(node)
 			if silent && wasSilent {
 				cancel()
 			}
 			wasSilent = silent
 		})
 	})
-	return m.cfg.LoadEntries(ctx, node, parts, func(part int, entries []table.Entry) {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		if accepts(part) {
-			m.owned.LoadEntries(part, entries, local)
-		}
-	})
+	return m.cfg.Settings.Load(ctx, node, parts, put)
 }

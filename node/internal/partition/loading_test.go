@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"context"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,15 +36,9 @@ func TestSlowLoadingKeepsPartitionsClosed(t *testing.T) {
 		cfg.Expect = 1
 		cfg.Mux = new(cluster.Mux)
 		cfg.FailsClosed = func(uint64) bool { return false }
-		e := New(cfg)
 		loaded := make(chan struct{})
-		e.cfg.LoadEntries = func(ctx context.Context, _ string, _ []int, _ func(int, []table.Entry)) error {
-			select {
-			case <-loaded:
-			case <-ctx.Done():
-			}
-			return ctx.Err()
-		}
+		cfg.Settings = &fakeSettings{loaded: loaded}
+		e := New(cfg)
 		e.EnableOwnership(t.Context())
 		defer run(e, t.Context())()
 		time.Sleep(pageTimeout + 2*e.cfg.JoinTimeout)

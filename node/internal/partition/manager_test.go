@@ -30,7 +30,7 @@ func newManager(t testing.TB, disk Disk, log io.Writer) *Manager {
 		Name: "a", Boot: 1, Partitions: testPartitions, JoinTimeout: time.Second, Forget: time.Hour,
 		Logger: slog.New(slog.NewTextHandler(log, nil)), Clock: timer, Timer: timer, Limits: table.NewLimits(10),
 		Peers: noPeers{}, Mux: new(cluster.Mux), Disk: disk, Place: func([]string) []uint16 { return make([]uint16, testPartitions) },
-		Changed: func(bucket.Instant, *ownership.Machine) {}, HasFailClosed: func() bool { return false }, Ready: func() {}, Offer: func(int) {}, Moved: func(time.Duration) {},
+		Changed: func(bucket.Instant, *ownership.Machine) {}, HasFailClosed: func() bool { return false }, Ready: func() {}, Settings: new(fakeSettings), Moved: func(time.Duration) {},
 	}
 	for _, to := range []**table.Table{&c.Owned, &c.Replicas, &c.Incoming} {
 		var err error
@@ -108,5 +108,31 @@ func TestWasSuspended(t *testing.T) {
 		if got := wasSuspended(c.wall, c.monotonic); got != c.want {
 			t.Errorf("wall %v, monotonic %v: %v, want %v", c.wall, c.monotonic, got, c.want)
 		}
+	}
+}
+
+// fakeSettings has a disk without entries. Loading waits until loaded is closed, unless that is nil.
+type fakeSettings struct {
+	loaded chan struct{}
+	offer  func(part int)
+}
+
+func (*fakeSettings) HasDisk() bool { return true }
+func (*fakeSettings) Save() bool    { return true }
+func (*fakeSettings) Stash()        {}
+
+func (s *fakeSettings) Load(ctx context.Context, _ string, _ []int, _ func(int, []table.Entry)) error {
+	if s.loaded != nil {
+		select {
+		case <-s.loaded:
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
+}
+
+func (s *fakeSettings) Offer(part int) {
+	if s.offer != nil {
+		s.offer(part)
 	}
 }

@@ -18,7 +18,7 @@ func TestOfferAfterRecovery(t *testing.T) {
 		e := newManager(t, new(memoryDisk), nil)
 		e.cfg.Expect = 1
 		var taken []int
-		e.cfg.Offer = func(part int) { // the manager is locked
+		e.cfg.Settings.(*fakeSettings).offer = func(part int) { // the manager is locked
 			if _, err := e.owned.SetEntry(part, table.Entry{ID: bucket.ID{Lo: 1}, Number: 1, Text: "x"}, true, e.clock.Now()); err == nil {
 				taken = append(taken, part)
 			}

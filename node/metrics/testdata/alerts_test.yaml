@@ -142,6 +142,13 @@ tests:
     promql_expr_test:
       - {eval_time: 20m, exp_samples: [], expr: *firing}
       - {eval_time: 40m, exp_samples: [{labels: '{alertname="DrosselReplicasIncomplete"}', value: 1}], expr: *firing}
+  - name: settings wait for a member
+    interval: 1m
+    input_series:
+      - {series: 'drossel_settings_missing_partitions{member="n2"}', values: _x20 7+0x20}
+    promql_expr_test:
+      - {eval_time: 19m, exp_samples: [], expr: *firing}
+      - {eval_time: 23m, exp_samples: [{labels: '{alertname="DrosselSettingsMissing"}', value: 1}], expr: *firing}
   - name: a disk fills
     interval: 1m
     input_series:

@@ -118,7 +118,7 @@ func (c *customers) find(
 }
 
 func (c *customers) read(ctx context.Context, stored bucket.ID) (*policy.Customer, error) {
-	entry, _, err := c.keys.store.Find(ctx, stored)
+	entry, _, err := c.keys.store.Get(ctx, stored)
 	if err != nil {
 		return nil, err
 	}

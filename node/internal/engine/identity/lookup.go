@@ -35,7 +35,11 @@ func (id *Identifier) LookUpAPIKey(ctx context.Context, hash policy.KeyHash) (*p
 
 // Record asks the owner for a customer's record, and returns nil if there is none.
 func (id *Identifier) Record(ctx context.Context, customer string) (*policy.Customer, error) {
-	return id.customers.read(ctx, keystore.CustomerID(id.cl, customer))
+	entry, _, err := id.keys.store.Find(ctx, keystore.CustomerID(id.cl, customer))
+	if err != nil {
+		return nil, err
+	}
+	return keystore.ReadCustomer(entry.Text)
 }
 
 // Describe is Identify for reports and operator commands. It accepts the hash of an API key, keeps the

@@ -69,7 +69,7 @@ func (f *fork) clearMarks(nodes ...string) (marks []ownership.Settlement) {
 func (m *Merger) applyMarks(part int, marks []ownership.Settlement) {
 	bills := &m.cfg.Owned.Ledgers[part].Bills
 	for _, mark := range marks {
-		if bills.Apply(mark.Debtor, mark.Seq) {
+		if !isAboutSettings(mark) && bills.Apply(mark.Debtor, mark.Seq) {
 			m.cfg.Changed(part)
 		}
 	}
@@ -89,13 +89,25 @@ func (m *Merger) applyMarks(part int, marks []ownership.Settlement) {
 
 // setIncomplete publishes since when a partition is incomplete, or 0.
 func (m *Merger) setIncomplete(part int, since int64) {
-	switch old := m.parts[part].incomplete.Swap(since); {
-	case old == 0 && since != 0:
-		m.cfg.Owned.Withhold(part, func(g *table.Group) bool { return m.Withholds(part, g) })
+	if old := m.parts[part].incomplete.Swap(since); (old == 0) != (since == 0) {
+		m.updateWithholding(part)
 		m.due.Send()
-	case old != 0 && since == 0:
-		m.cfg.Owned.Withhold(part, nil)
 	}
+}
+
+// WithholdCredits makes the credit limits of an owned partition fail closed, or ends that. The lock is held.
+func (m *Merger) WithholdCredits(part int, withheld bool) {
+	if m.parts[part].noCredits.Swap(withheld) != withheld {
+		m.updateWithholding(part)
+	}
+}
+
+func (m *Merger) updateWithholding(part int) {
+	if p := &m.parts[part]; p.incomplete.Load() == 0 && !p.noCredits.Load() {
+		m.cfg.Owned.Withhold(part, nil)
+		return
+	}
+	m.cfg.Owned.Withhold(part, func(g *table.Group) bool { return m.Withholds(part, g) })
 }
 
 // hasHealed reports whether Config.Heal has passed since a takeover.
@@ -109,7 +121,11 @@ func (m *Merger) Withholds(part int, g *table.Group) bool {
 	if m == nil {
 		return false
 	}
-	since := m.parts[part].incomplete.Load()
+	p := &m.parts[part]
+	if p.noCredits.Load() && slices.ContainsFunc(g.Limits(), func(l bucket.Limit) bool { return l.IsCredit() }) {
+		return true
+	}
+	since := p.incomplete.Load()
 	return since != 0 && m.withholds(time.UnixMilli(since), g)
 }
 
@@ -183,7 +199,7 @@ func (m *Merger) serveAbandon(_ transport.Hello, node string) (bool, error) {
 			m.store(part, h)
 		}
 	}
-	return slices.Contains(missing, node), nil
+	return m.cfg.Abandoned(node) || slices.Contains(missing, node), nil
 }
 
 // clearAllMarks clears the marks for one node in an owned partition, of whichever takeover.

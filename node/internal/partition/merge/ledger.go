@@ -3,6 +3,7 @@ package merge
 import (
 	"encoding/binary"
 	"slices"
+	"strings"
 
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/bucket/wire"
@@ -32,7 +33,7 @@ func (b *Bills) Apply(debtor string, number uint64) bool {
 			return false
 		}
 		*b = slices.Delete(*b, i, i+1)
-	} else if len(*b) == maxDebtors {
+	} else if len(*b) >= maxDebtors {
 		oldest := max(0, slices.IndexFunc(*b, isEvictable))
 		*b = slices.Delete(*b, oldest, oldest+1)
 	}
@@ -40,10 +41,15 @@ func (b *Bills) Apply(debtor string, number uint64) bool {
 	return true
 }
 
+// SettingsPrefix starts the debtors that belong to package custody. They are neither evicted nor merged.
+const SettingsPrefix = "\x00settings "
+
+func isAboutSettings(s ownership.Settlement) bool { return strings.HasPrefix(s.Debtor, SettingsPrefix) }
+
 // isEvictable reports whether s is a bill or a cleared mark.
 func isEvictable(s ownership.Settlement) bool {
 	node, _, cleared := parseMark(s)
-	return node == "" || cleared
+	return cleared || (node == "" && !isAboutSettings(s))
 }
 
 // has reports whether a bill was charged.

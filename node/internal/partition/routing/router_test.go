@@ -105,7 +105,7 @@ func newDynamicRouter(t *testing.T, expect int, seeds ...string) *Router {
 		Name: cl.Name, Boot: cl.Boot, Partitions: partitions, Logger: cl.Log, Clock: cl, Timer: cl.Timer, Mux: &cl.Mux,
 		Expect: expect, JoinTimeout: joinTimeout, Forget: time.Minute, Heal: time.Minute, Settle: time.Second,
 		Limits: limits, Owned: newTable(), Replicas: newTable(), Incoming: newTable(),
-		Offer: func(int) {}, Moved: func(time.Duration) {}, HasFailClosed: func() bool { return false },
+		Settings: noSettings{}, Moved: func(time.Duration) {}, HasFailClosed: func() bool { return false },
 	})
 	m.EnableOwnership(cl.Life())
 	cl.SetOwnership(m)
@@ -301,3 +301,13 @@ func TestFormerOwners(t *testing.T) {
 		}
 	}
 }
+
+// noSettings is a store without a disk and without entries.
+type noSettings struct{}
+
+func (noSettings) HasDisk() bool { return false }
+func (noSettings) Save() bool    { return false }
+func (noSettings) Offer(int)     {}
+func (noSettings) Stash()        {}
+
+func (noSettings) Load(context.Context, string, []int, func(int, []table.Entry)) error { return nil }

@@ -155,10 +155,10 @@ func TestNameThatDoesNotFitIsReported(t *testing.T) {
 func TestSlowReplicationIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newCluster(t, "a", "b")[0]
-		a.cfg.MarkCopied = func([]transport.Entry, []transport.EntryResult) {}
+		a.cfg.Custody = knownSettings{copies: false}
 		began := time.Now()
 		r := a.Set(t.Context(), []transport.Entry{{ID: id(0), Text: "x"}})[0]
-		if r.Err != nil || !r.Kept || r.Copied || time.Since(began) != replicaTimeout {
+		if r.Err != ErrUnconfirmed || !r.Kept || r.Copied || time.Since(began) != replicaTimeout {
 			t.Errorf("%+v after %v", r, time.Since(began))
 		}
 	})

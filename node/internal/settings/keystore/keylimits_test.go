@@ -158,11 +158,7 @@ func newCluster(t *testing.T, names ...string) (nodes []*node) {
 		n.Limits = New(Config{
 			Name: name, Logger: slog.New(slog.DiscardHandler), Clock: n, Partitions: partitions, Partition: partition,
 			Owned: tables[0], Copies: tables[1], Routes: n, Peers: n, Mux: new(cluster.Mux), Store: n,
-			MarkCopied: func(_ []transport.Entry, results []transport.EntryResult) {
-				for i := range results {
-					results[i].Copied = len(names) > 1
-				}
-			},
+			Custody: knownSettings{copies: len(names) > 1},
 		})
 		c.nodes[name] = n
 		nodes = append(nodes, n)
@@ -442,4 +438,20 @@ func TestCache(t *testing.T) {
 	if !c.IsEmpty() {
 		t.Errorf("%d are left", c.count.Load())
 	}
+}
+
+// knownSettings is the Custody of a healthy cluster. Entries count as replicated at once if copies is set.
+type knownSettings struct{ copies bool }
+
+func (knownSettings) Access(int) Access               { return ReadWrite }
+func (knownSettings) InMinority() bool                { return false }
+func (knownSettings) SaveRoster()                     {}
+func (knownSettings) IsOutdated(context.Context) bool { return false }
+func (knownSettings) Reconciled()                     {}
+
+func (k knownSettings) MarkCopied(_ []transport.Entry, results []transport.EntryResult) []string {
+	for i := range results {
+		results[i].Copied = k.copies
+	}
+	return nil
 }

@@ -67,9 +67,6 @@ func (l *Limits) serveLoad(_ transport.Hello, r loadRequest) ([]byte, error) {
 
 // readPage returns the entries of a reply to loadCall.
 func (l *Limits) readPage(r loadRequest) ([]transport.Entry, error) {
-	if l.cfg.Store == nil {
-		return nil, nil
-	}
 	wanted := make(partitionSet, len(r.Partitions))
 	for _, part := range r.Partitions {
 		wanted[part] = true
@@ -94,13 +91,8 @@ type filteringStore interface {
 
 // readEntries reads the next batch from disk. It may include entries that are not wanted.
 func (l *Limits) readEntries(after bucket.ID, wanted func(bucket.ID) bool) ([]table.Entry, error) {
-	if s, ok := l.cfg.Store.(filteringStore); ok {
+	if s, ok := l.source.(filteringStore); ok {
 		return s.EntriesWhere(after, readBatch, wanted)
 	}
-	return l.cfg.Store.Entries(after, readBatch)
-}
-
-// isIncomplete reports whether an owned partition may lack entries that are on an unread disk.
-func (l *Limits) isIncomplete(part int) bool {
-	return l.cfg.Store != nil && l.cfg.Incomplete != nil && l.cfg.Incomplete(part)
+	return l.source.Entries(after, readBatch)
 }

@@ -9,7 +9,7 @@ func (l *Limits) Scrub() error {
 	if !ok {
 		return nil
 	}
-	if !l.save() {
+	if !l.Save() {
 		return errors.New("the removal is not on this node's disk: check its free space and its health")
 	}
 	return s.Scrub()

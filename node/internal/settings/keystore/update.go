@@ -17,7 +17,8 @@ const updateTimeout = 10 * time.Second
 
 var (
 	errContended   = fmt.Errorf("%w: too many concurrent changes of this record: try again", policy.ErrUnavailable)
-	errUnreachable = fmt.Errorf("%w: the node that stores the record is unreachable: try again", policy.ErrUnavailable)
+	errUnreachable = fmt.Errorf("%w: the node that stores the record is unreachable: %s",
+		policy.ErrUnavailable, tryAgain)
 )
 
 // Update replaces the text of each entry with what edit returns for its index and its current text. If
@@ -41,7 +42,7 @@ func (l *Limits) Update(
 				round = append(round, ids[i])
 			}
 		}
-		current := l.getAll(ctx, round, mustBeLoaded)
+		current := l.GetAll(ctx, round)
 		var b batch
 		for _, id := range round {
 			if was, ok := current[id]; !ok {

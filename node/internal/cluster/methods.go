@@ -1,0 +1,12 @@
+package cluster
+
+import "github.com/drossel-dev/drossel/transport"
+
+// The numbers of the calls that were added after release 0.4. Package transport has the earlier ones.
+// The last release answers these with ErrUnknownCall.
+const (
+	// AskCustody requests what a node knows about the settings on its disk.
+	AskCustody transport.Method = 80
+	// SaveEntries makes a replica write the settings that it has received to its disk.
+	SaveEntries transport.Method = 81
+)

@@ -1,0 +1,232 @@
+package custody
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/ownership"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+const (
+	// roundInterval is the time between two rounds while a partition is marked.
+	roundInterval = 100 * time.Millisecond
+	// retryPause is added to it after a disk could not be read.
+	retryPause = time.Second
+)
+
+// reportCall asks a node about its disk.
+var reportCall = cluster.Call[cluster.None, *report]{Method: cluster.AskCustody}
+
+var errFixed = errors.New("this node has a fixed member list, so it keeps no record of its disk")
+
+func (t *Tracker) serveReport(transport.Hello, cluster.None) (*report, error) {
+	if t.machine == nil {
+		return nil, errFixed
+	}
+	t.cfg.Observe()
+	t.cfg.Lock.Lock()
+	defer t.cfg.Lock.Unlock()
+	r := &report{HasDisk: t.cfg.HasDisk, Past: t.past, Current: t.current, GivenUp: maps.Clone(t.givenUp)}
+	r.Rejoined = t.gapEnded
+	if !t.inQuorum {
+		r.Rejoined = wallTime()
+	}
+	if r.HasDisk && !t.cfg.KeepsRoster {
+		r.Opaque = true
+		r.Current.Created = 0
+	}
+	return r, nil
+}
+
+// ask returns the reports of the nodes that answer.
+func (t *Tracker) ask(ctx context.Context, nodes []string) map[string]*report {
+	ctx, cancel := context.WithTimeout(ctx, cluster.GatherTimeout)
+	defer cancel()
+	reports, _ := cluster.FanOut(nodes, func(node string) (*report, error) {
+		if node == t.cfg.Name {
+			return t.serveReport(transport.Hello{}, cluster.None{})
+		}
+		r, err := reportCall.Ask(ctx, t.cfg.Peers, node, cluster.None{})
+		if errors.Is(err, cluster.ErrUnknownCall) {
+			return &report{HasDisk: t.cfg.HasDisk, Opaque: true}, nil
+		}
+		if err == nil && r == nil {
+			err = errFixed
+		}
+		return r, err
+	})
+	return reports
+}
+
+// reachable returns this node, and the peers that are connected and not silent. The lock is held.
+func (t *Tracker) reachable() []string {
+	now := t.cfg.Timer.Now()
+	nodes := []string{t.cfg.Name}
+	for node := range t.cfg.Peers.IDs() {
+		silent := t.machine.List().Has(node) && !t.machine.Hears(now, node)
+		if node != t.cfg.Name && t.cfg.Peers.IsUp(node) && !silent {
+			nodes = append(nodes, node)
+		}
+	}
+	return nodes
+}
+
+// Run resolves the marks of open partitions, and keeps the record up to date, until ctx ends.
+func (t *Tracker) Run(ctx context.Context) {
+	clock.PollWhile(ctx, roundInterval, t.due, func() (more bool) {
+		t.cfg.Save()
+		t.learnDisks(ctx)
+		var marked []int
+		t.cfg.Lock.Lock()
+		for part := range t.states {
+			if t.State(part) != Known && t.machine.Holds(part) {
+				more = true
+				if t.cfg.IsOpen(part) {
+					marked = append(marked, part)
+				}
+			}
+		}
+		t.cfg.Lock.Unlock()
+		if len(marked) > 0 && !t.Resolve(ctx, marked) {
+			clock.Sleep(ctx, retryPause)
+		}
+		return more
+	})
+}
+
+// learnDisks asks new members whether they have a data directory. Nobody waits for one that has none.
+func (t *Tracker) learnDisks(ctx context.Context) {
+	if !t.cfg.HasDisk {
+		return
+	}
+	t.cfg.Lock.Lock()
+	list := t.machine.List()
+	maps.DeleteFunc(t.hasDisk, func(node string, _ bool) bool { return !list.Has(node) })
+	nodes := slices.DeleteFunc(t.reachable(), func(node string) bool {
+		_, known := t.hasDisk[node]
+		return known || !list.Has(node)
+	})
+	t.cfg.Lock.Unlock()
+	reports := t.ask(ctx, nodes)
+	t.cfg.Lock.Lock()
+	defer t.cfg.Lock.Unlock()
+	for node, r := range reports {
+		t.hasDisk[node] = r.HasDisk
+	}
+}
+
+// A pending is a marked partition during one round.
+type pending struct {
+	claim         ownership.Claim
+	before, after mark
+}
+
+// Resolve makes one attempt to complete the settings of some partitions that this node holds. It
+// reports false if a node has answered, but its entries could not be loaded.
+func (t *Tracker) Resolve(ctx context.Context, parts []int) (ok bool) {
+	all := make(map[int]*pending)
+	t.cfg.Lock.Lock()
+	for _, part := range parts {
+		if m, ok := readMark(t.cfg.Owned[part].Bills); ok && t.machine.Holds(part) {
+			all[part] = &pending{t.machine.Known(part), m, m.clone()}
+		}
+	}
+	e := evidence{members: t.machine.List().Members(), now: wallTime(), isolated: t.IsIsolated()}
+	nodes := t.reachable()
+	t.cfg.Lock.Unlock()
+	e.reports = t.ask(ctx, nodes)
+
+	bySources := make(map[string][]int)
+	for part, p := range all {
+		e.update(&p.after, part)
+		key := strings.Join(e.sources(p.after, part), "\x00")
+		bySources[key] = append(bySources[key], part)
+	}
+	isHeld := func(part int) bool { return t.machine.Holds(part) && t.machine.Known(part) == all[part].claim }
+	ok = true
+	for key, parts := range bySources {
+		var read []string
+		if key != "" {
+			slices.Sort(parts)
+			sources := strings.Split(key, "\x00")
+			read = t.cfg.Load(ctx, sources, parts, isHeld)
+			ok = ok && len(read) == len(sources)
+		}
+		if ctx.Err() != nil {
+			return false
+		}
+		t.cfg.Lock.Lock()
+		for _, part := range parts {
+			if isHeld(part) {
+				t.conclude(&e, part, all[part], read)
+			}
+		}
+		t.cfg.Lock.Unlock()
+	}
+	return ok
+}
+
+// conclude updates or removes a mark after the entries of some nodes were loaded. The lock is held.
+func (t *Tracker) conclude(e *evidence, part int, p *pending, read []string) {
+	bills := t.cfg.Owned[part].Bills
+	if m, ok := readMark(bills); !ok || !slices.Equal(withMark(nil, &m), withMark(nil, &p.before)) {
+		return
+	}
+	if len(read) > 0 {
+		p.after = e.markRead(p.after, read)
+	}
+	e.isolated = e.isolated || t.IsIsolated()
+	if len(read) > 0 && e.isComplete(p.after, part, read) {
+		if p.after.interrupted && e.latest() == nil && t.current.Founded == 0 {
+			t.current.Founded = e.now
+			t.encoded = nil
+		}
+		t.setMark(part, nil)
+	} else if !slices.Equal(withMark(nil, &p.after), withMark(nil, &p.before)) {
+		t.setMark(part, &p.after)
+	}
+}
+
+// IsOutdated reports whether this node's disk was away for so long that the cluster may have forgotten
+// the deletion of some of its entries. A cluster that was founded anew has forgotten nothing.
+func (t *Tracker) IsOutdated(ctx context.Context) bool {
+	if t.machine == nil {
+		return false
+	}
+	now := wallTime()
+	t.cfg.Lock.Lock()
+	outdated := t.current.Outdated != 0 || t.current.isOutdated(now)
+	nodes := t.reachable()
+	t.cfg.Lock.Unlock()
+	if !outdated {
+		return false
+	}
+	for _, r := range t.ask(ctx, nodes) {
+		if r.Current.Founded > now-millis(table.RemovedFor/time.Millisecond) {
+			return false
+		}
+	}
+	return true
+}
+
+// Reconciled records that the owners have seen all entries on this node's disk.
+func (t *Tracker) Reconciled() {
+	if t.machine == nil {
+		return
+	}
+	t.cfg.Lock.Lock()
+	defer t.cfg.Lock.Unlock()
+	if t.inQuorum && (t.current.Outdated != 0 || t.current.isOutdated(wallTime())) {
+		t.current.Written = wallTime()
+		t.current.Outdated = 0
+		t.encoded = nil
+	}
+}

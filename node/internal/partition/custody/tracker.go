@@ -1,0 +1,357 @@
+package custody
+
+import (
+	"context"
+	"encoding/json"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/partition/merge"
+	"github.com/drossel-dev/drossel/node/ownership"
+)
+
+const (
+	// detectionTime is about how long a takeover follows a failure, without Config.FailureTimeout.
+	detectionTime = time.Second
+	// recentGap is for how long after this node has regained its quorum a takeover is attributed to the
+	// failure that cost it.
+	recentGap = millis(5 * time.Second / time.Millisecond)
+	// longGone is how long after the loss of a member its partitions have new replicas.
+	longGone = millis(10 * time.Second / time.Millisecond)
+)
+
+// Config is the environment of a Tracker. All fields are required.
+type Config struct {
+	Name           string // of the node
+	Boot           uint64 // of the process
+	HasDisk        bool   // the node persists entries
+	KeepsRoster    bool   // and its record
+	FailureTimeout time.Duration
+
+	Timer *clock.Machine // the clock of the ownership machine
+	Peers cluster.Peers
+	Mux   *cluster.Mux
+
+	// Lock guards the ledgers and the machine.
+	Lock            sync.Locker
+	Owned, Replicas []merge.Ledger
+
+	// Observe lets the machine notice that time has passed. Lock is not held.
+	Observe func()
+	// IsOpen reports whether this node holds a partition, and has opened it. Lock is held.
+	IsOpen func(part int) bool
+	// Changed reports that the mark of an owned partition has changed. Lock is held.
+	Changed func(part int, marked bool)
+	// Load adds the entries of some nodes to the partitions that accepts allows, and returns the nodes
+	// that were read completely. Lock is held only while it calls accepts.
+	Load func(ctx context.Context, nodes []string, parts []int, accepts func(part int) bool) (read []string)
+	// Save writes the result of Record to disk. Lock is not held.
+	Save func()
+	// OfferAll asks the node to compare all entries on its disk with their owners'. It must not block.
+	OfferAll func()
+}
+
+// A Tracker keeps the marks of a node's partitions, and the record of its disk. Until Enable is called,
+// all settings are known.
+type Tracker struct {
+	cfg      Config
+	states   []atomic.Uint32 // a State for each owned partition
+	due      clock.Wake
+	isolated atomic.Bool
+
+	// cfg.Lock guards the fields below.
+	machine       *ownership.Machine
+	past, current record
+	givenUp       map[string]millis
+	hasDisk       map[string]bool // of the members that have said so
+	inQuorum      bool            // after the last step
+	inMinority    bool
+	quorumUntil   bucket.Instant // when the last authority in a quorum ended or ends
+	gapBegan      millis         // when this node last lost its quorum; 0 if it is new to the cluster
+	gapEnded      millis
+	encoded       []byte // current, or nil
+	digest        uint64 // of the list, and
+	losses        uint64 // the number of confirmed losses, after the last step
+}
+
+// State says what an owner knows of the settings of a partition.
+type State uint32
+
+const (
+	// Known means that it has all confirmed changes.
+	Known State = iota
+	// Isolated means that it had them when it lost its quorum. Other nodes may have made changes since.
+	Isolated
+	// Unknown means that any setting may be missing or outdated.
+	Unknown
+)
+
+// New returns a Tracker, and registers its call.
+func New(cfg Config) *Tracker {
+	t := &Tracker{
+		cfg: cfg, states: make([]atomic.Uint32, len(cfg.Owned)), due: make(clock.Wake, 1),
+		givenUp: make(map[string]millis), hasDisk: make(map[string]bool),
+	}
+	reportCall.Handle(cfg.Mux, t.serveReport)
+	return t
+}
+
+// Enable connects the ownership machine, and the roster on disk. Call it before the first message can
+// arrive.
+func (t *Tracker) Enable(machine *ownership.Machine, stored ownership.Roster) {
+	t.machine = machine
+	t.past = recordOf(stored, t.cfg.Name, t.cfg.Boot)
+	t.current = t.past
+	t.gapBegan = t.past.Written
+}
+
+// State returns the state of an owned partition. It takes no lock.
+func (t *Tracker) State(part int) State { return State(t.states[part].Load()) }
+
+// IsIsolated reports whether this node has a disk, and continues without a quorum of the former members.
+// It takes no lock.
+func (t *Tracker) IsIsolated() bool { return t.isolated.Load() }
+
+// setMark replaces or removes the mark of an owned partition.
+func (t *Tracker) setMark(part int, m *mark) {
+	bills := &t.cfg.Owned[part].Bills
+	*bills = withMark(*bills, m)
+	t.publish(part)
+}
+
+func (t *Tracker) publish(part int) {
+	state := Known
+	if m, ok := readMark(t.cfg.Owned[part].Bills); ok {
+		state = Unknown
+		if m.loaded && t.inMinority {
+			state = Isolated
+		}
+		t.due.Send()
+	}
+	t.states[part].Store(uint32(state))
+	t.cfg.Changed(part, state != Known)
+}
+
+// completeAt returns a time just before the failure that this node is dealing with.
+func (t *Tracker) completeAt() millis {
+	at := wallTime() - millis((detectionTime+t.cfg.FailureTimeout)/time.Millisecond)
+	if recent := !t.inQuorum || wallTime()-t.gapEnded < recentGap; recent && t.gapBegan != 0 {
+		return min(at, t.gapBegan)
+	}
+	return at
+}
+
+// newMark returns a mark that waits for all members, except those that were lost long ago.
+func (t *Tracker) newMark(now bucket.Instant, lost ownership.Member) *mark {
+	m := &mark{since: t.completeAt(), disks: make(map[string]disk)}
+	m.await(lost.ID, min(m.since, startOf(lost.Incarnation)))
+	missed := withLosses(t.current.Missed, t.machine.Lost(), wallTime())
+	members := t.machine.List().Members()
+	for _, heard := range []bool{false, true} { // silent ones first, in case the mark fills up
+		for _, node := range members {
+			l, wasLost := missed[node]
+			switch {
+			case heard != (node == t.cfg.Name || t.machine.Hears(now, node)):
+			case wasLost && l.At >= m.since-longGone: // it may be back with an empty disk already
+				m.await(node, min(m.since, startOf(l.Incarnation)))
+			case heard || !wasLost: // it may have joined a moment ago
+				m.await(node, max(m.since, startOf(t.machine.List().Newest(node))))
+			}
+		}
+	}
+	return m
+}
+
+// TakeOver marks a partition that was taken over without a copy. The lock is held.
+func (t *Tracker) TakeOver(now bucket.Instant, a *ownership.Mint) {
+	switch {
+	case a.From != ownership.Nothing:
+	case a.Founding && !t.cfg.HasDisk: // nobody has anything to wait for
+	case a.Lost.ID == "" || t.inMinority:
+		t.setMark(a.Partition, &mark{since: t.completeAt(), interrupted: true})
+	default:
+		t.setMark(a.Partition, t.newMark(now, a.Lost))
+	}
+}
+
+// Lost marks the copies of a node that was declared lost. Their partitions may have changed since. The
+// lock is held.
+func (t *Tracker) Lost(now bucket.Instant) {
+	t.noteQuorum(now, false)
+	m := t.newMark(now, ownership.Member{})
+	for part := range t.cfg.Replicas {
+		bills := &t.cfg.Replicas[part].Bills
+		if _, marked := readMark(*bills); !marked && t.machine.Copy(part).Claim.Owner != "" {
+			*bills = withMark(*bills, m)
+		}
+	}
+}
+
+// Opening must be called before this node decides for a partition. The lock is held.
+func (t *Tracker) Opening(part int) {
+	_, marked := readMark(t.cfg.Owned[part].Bills)
+	switch {
+	case !marked && t.IsIsolated():
+		t.setMark(part, &mark{since: t.completeAt(), interrupted: true, loaded: true})
+	case marked || t.State(part) != Known:
+		t.publish(part)
+	}
+}
+
+// Stepped must be called after each step of the machine, before its authority is published. The lock is
+// held.
+func (t *Tracker) Stepped(now bucket.Instant, inMinority bool) {
+	until := t.machine.Authority()
+	if now >= t.quorumUntil { // the gap may have begun and ended since the last step
+		t.noteQuorum(now, false)
+	}
+	t.noteQuorum(now, now < until && !inMinority)
+	if t.inQuorum {
+		t.quorumUntil = until
+	}
+	if inMinority != t.inMinority {
+		t.inMinority = inMinority
+		t.isolated.Store(inMinority && t.cfg.HasDisk)
+		for part := range t.states {
+			if t.machine.Holds(part) {
+				t.Opening(part)
+			}
+		}
+	}
+	digest, losses := t.machine.List().Digest(), t.machine.Counters().Losses
+	if digest != t.digest || losses != t.losses {
+		t.digest, t.losses = digest, losses
+		t.due.Send()
+	}
+}
+
+// noteQuorum records whether this node is part of a quorum.
+func (t *Tracker) noteQuorum(now bucket.Instant, in bool) {
+	switch {
+	case in == t.inQuorum:
+		return
+	case in:
+		t.gapEnded = wallTime()
+		t.due.Send()
+	default:
+		t.past = t.current
+		ago := time.Duration(max(now-t.quorumUntil, 0)) + detectionTime
+		t.gapBegan = wallTime() - millis(ago/time.Millisecond)
+	}
+	t.inQuorum = in
+}
+
+// Record brings the record up to date, and returns it for the roster. The entries that it claims must be
+// written first. The lock is held.
+func (t *Tracker) Record() []byte {
+	leaving := t.machine.State() == ownership.Leaving && !t.inMinority && t.current.Written != 0
+	if t.inQuorum || leaving {
+		t.refresh()
+	}
+	if t.encoded == nil {
+		t.encoded, _ = json.Marshal(t.current) // it has only strings and numbers
+	}
+	return t.encoded
+}
+
+// refresh replaces the current record if it has changed, or is due.
+func (t *Tracker) refresh() {
+	now := wallTime()
+	list := t.machine.List()
+	next := t.current
+	next.Node = t.cfg.Name
+	next.Members = list.Members()
+	next.Volatile = slices.DeleteFunc(slices.Clone(next.Members), func(node string) bool {
+		hasDisk, known := t.hasDisk[node]
+		return hasDisk || !known && !slices.Contains(t.current.Volatile, node)
+	})
+	if t.inQuorum {
+		next.Missed = withLosses(next.Missed, t.machine.Lost(), now)
+	}
+	if t.current.isOutdated(now) && next.Outdated == 0 {
+		next.Outdated = next.Written
+		t.cfg.OfferAll()
+	}
+	held, awaited := t.holdings()
+	// A node that is still loading keeps what it had before it restarted.
+	if len(held) > 0 || len(awaited) > 0 || !list.Has(t.cfg.Name) {
+		next.Awaited = awaited
+	}
+	if len(held) > 0 || !list.Has(t.cfg.Name) {
+		next.Claim = claim{t.machine.Self().Incarnation, next.Claim.At, next.Members, held}
+	}
+	if !reflect.DeepEqual(next.Claim, t.current.Claim) {
+		next.Claim.At = now
+	}
+	if !reflect.DeepEqual(next, t.current) || now-next.Written >= refreshInterval {
+		next.Written = now
+		t.current = next
+		t.encoded = nil
+	}
+}
+
+// holdings returns the partitions whose complete settings this node has as their owner or replica, and
+// the disks that its other partitions wait for.
+func (t *Tracker) holdings() (held bitSet, waits map[string]wait) {
+	waits = make(map[string]wait)
+	isMember := t.machine.List().Has(t.cfg.Name)
+	for part := range t.states {
+		bills := t.cfg.Replicas[part].Bills
+		switch copied := t.machine.Copy(part).Claim; {
+		case t.machine.Holds(part) || t.machine.Frozen(part):
+			bills = t.cfg.Owned[part].Bills
+		case !isMember || copied.Owner == "" || copied != t.machine.Known(part):
+			continue
+		}
+		m, marked := readMark(bills)
+		if !marked {
+			held.add(part)
+		}
+		for _, node := range m.nodes(awaited) {
+			w, ok := waits[node]
+			if !ok || m.disks[node].since < w.Since {
+				w.Since = m.disks[node].since
+			}
+			w.Partitions.add(part)
+			waits[node] = w
+		}
+	}
+	return held, waits
+}
+
+// GiveUp stops waiting for the disk of a node, and reports whether an owned partition was. The lock is
+// held.
+func (t *Tracker) GiveUp(node string) (waited bool) {
+	if len(t.givenUp) >= maxMissed {
+		clear(t.givenUp)
+	}
+	t.givenUp[node] = wallTime()
+	t.due.Send()
+	return t.Missing()[node] > 0
+}
+
+// Missing returns, for each node whose disk is awaited, the number of owned partitions that wait for it.
+// The lock is held.
+func (t *Tracker) Missing() (partitions map[string]int) {
+	for part := range t.states {
+		for _, node := range t.Awaited(part) {
+			if partitions == nil {
+				partitions = make(map[string]int)
+			}
+			partitions[node]++
+		}
+	}
+	return partitions
+}
+
+// Awaited returns the nodes whose disks an owned partition waits for. The lock is held.
+func (t *Tracker) Awaited(part int) []string {
+	m, _ := readMark(t.cfg.Owned[part].Bills)
+	return m.nodes(awaited)
+}

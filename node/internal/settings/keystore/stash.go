@@ -1,0 +1,89 @@
+package keystore
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/table"
+)
+
+// A stash takes the place of the disk at a node that has none. When the node is cut off, others may take
+// over its partitions from nothing, and its tables are then cleared. The stash keeps their entries until
+// the new owners have them. It implements Store.
+type stash struct {
+	mu     sync.Mutex
+	byID   map[bucket.ID]table.Entry
+	sorted []bucket.ID // nil if it has to be rebuilt; may have IDs that were deleted since
+}
+
+// Stash copies the entries of this node's tables into its stash, and offers them to their owners. It does
+// nothing if the node has a disk.
+func (l *Limits) Stash() {
+	if l.HasDisk() {
+		return
+	}
+	var entries []table.Entry
+	for part := range l.cfg.Partitions {
+		before := len(entries)
+		for _, t := range []*table.Table{l.cfg.Owned, l.cfg.Copies} {
+			_ = t.Entries(part, func(e table.Entry) bool { // a closed partition has passed to another node
+				entries = append(entries, e)
+				return true
+			})
+		}
+		if len(entries) > before {
+			defer l.Offer(part)
+		}
+	}
+	_ = l.source.KeepEntries(entries) // a stash does not fail
+}
+
+func (s *stash) KeepEntries(entries []table.Entry) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byID == nil {
+		s.byID = make(map[bucket.ID]table.Entry, len(entries))
+	}
+	for _, e := range entries {
+		if e.Number > s.byID[e.ID].Number {
+			s.byID[e.ID] = e
+			s.sorted = nil
+		}
+	}
+	return nil
+}
+
+func (s *stash) ForgetEntries(entries []table.Entry) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, e := range entries {
+		if s.byID[e.ID].Number == e.Number {
+			delete(s.byID, e.ID)
+		}
+	}
+	if len(s.byID) == 0 {
+		s.byID = nil
+		s.sorted = nil
+	}
+	return nil
+}
+
+func (s *stash) Entries(after bucket.ID, limit int) (entries []table.Entry, _ error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.sorted == nil {
+		s.sorted = slices.SortedFunc(maps.Keys(s.byID), compareIDs)
+	}
+	i, found := slices.BinarySearchFunc(s.sorted, after, compareIDs)
+	if found {
+		i++
+	}
+	for ; i < len(s.sorted) && len(entries) < limit; i++ {
+		if e, ok := s.byID[s.sorted[i]]; ok {
+			entries = append(entries, e)
+		}
+	}
+	return entries, nil
+}
