@@ -317,6 +317,7 @@ func TestBanWithoutItsOwner(t *testing.T) {
 }
 
 func TestStrictBans(t *testing.T) {
+	machine.Heavy(t)
 	machine.SkipRace(t) // most of it is simulated idle time
 	for _, options := range []string{"{}", "{prefetch: 2}", "{shards: 2}", "{store: approximate}"} {
 		synctest.Test(t, func(t *testing.T) {

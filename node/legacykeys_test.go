@@ -91,6 +91,7 @@ func (c spelledCluster) override(key, text string) {
 func quotaOf(n int) string { return fmt.Sprintf(`{"limits": [{"name": "a", "quota": "%d/year"}]}`, n) }
 
 func TestUsageOfSpellingsIsAddedOnce(t *testing.T) {
+	machine.Heavy(t)
 	names := []string{"quota", "strict", "bucket", "sliding", "parts"}
 	for _, name := range names[:machine.Some(t, len(names), 2, len(names))] {
 		t.Run(name, func(t *testing.T) {

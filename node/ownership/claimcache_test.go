@@ -33,6 +33,7 @@ func (h *host) sum(out Output) {
 
 // TestClaimCacheChangesNothing plays each scenario with machines that go through all claims of all heartbeats, and with usual ones.
 func TestClaimCacheChangesNothing(t *testing.T) {
+	machine.Heavy(t)
 	oneIn := machine.Some(t, 8, 8, 1)
 	for i, s := range scenarios {
 		if i%oneIn != 0 || !strings.Contains(s.name, *scenarioFlag) {

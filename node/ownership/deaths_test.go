@@ -49,6 +49,7 @@ func fatesOf(n int, all bool, do func([]fate)) {
 // owner once an operator has had the dead forgotten, at one of those who remember, or at any if there is none. Who is alone
 // and knows nothing is new: it founds a cluster with the next who comes.
 func TestCrashAndRestartCombinations(t *testing.T) {
+	machine.Heavy(t)
 	whole, mended := 0, 0
 	for n := 1; n <= machine.Some(t, 3, 3, 4); n++ {
 		fatesOf(n, *runsFlag > 0, func(of []fate) {

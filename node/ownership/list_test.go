@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // drawList draws a list that some changes lead to, of few ids and incarnations so that they meet.
@@ -151,6 +153,7 @@ func TestListMajority(t *testing.T) {
 // TestListPrunes: of many removals the latest are kept, and lists that have lost others agree once each has had those of
 // the other, though who was pruned may be a member again.
 func TestListPrunes(t *testing.T) {
+	machine.Heavy(t)
 	var l List
 	for i := range maxRemovals + 50 {
 		l = l.With(Change{Member: Member{name(i), 1}}).With(Change{Member{name(i), 1}, true})

@@ -220,6 +220,7 @@ func TestProposerCancelsRemovalOfHeardMember(t *testing.T) {
 // TestOneChangeAtATime: two join at one instant by way of two members, and the network is cut before all know it. Only one
 // side can go on.
 func TestOneChangeAtATime(t *testing.T) {
+	machine.Heavy(t)
 	for _, c := range []struct {
 		nodes int
 		side  []string

@@ -3,6 +3,8 @@ package ownership
 import (
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func TestPromptRemoval(t *testing.T) {
@@ -56,6 +58,7 @@ func TestPromptRemoval(t *testing.T) {
 // TestLeaveBesideStalledMembers stalls the other members one after the other while a node leaves. Without
 // any recovery, they must have a quorum when they run again.
 func TestLeaveBesideStalledMembers(t *testing.T) {
+	machine.Heavy(t)
 	for _, size := range []int{2, 3, 4} {
 		for second := 50 * ms; second < 4*sec; second += 370 * ms {
 			w := nursery(uint64(second))

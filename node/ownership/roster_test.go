@@ -4,6 +4,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // diskScenarios have nodes come back when nobody else can tell them who the members were.
@@ -61,6 +63,7 @@ func together(t *testing.T, w *world, ids ...string) {
 // TestFullRestartResumesWithQuorum: when all have ended, those who come back go on as soon as they are more than half of the members; fewer never do,
 // but that an operator forgets the others. Who has left is not waited for, and waits for nobody.
 func TestFullRestartResumesWithQuorum(t *testing.T) {
+	machine.Heavy(t)
 	for n := 2; n <= 5; n++ {
 		for back := 1; back <= n; back++ {
 			w := nursery(uint64(10*n + back))

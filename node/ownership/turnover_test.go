@@ -4,11 +4,14 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestStateIsBoundedUnderChurn has many nodes come and go, some by crashing, while two stay. What machines know must not grow with how many
 // there ever were.
 func TestStateIsBoundedUnderChurn(t *testing.T) {
+	machine.Heavy(t)
 	turns := maxRemovals + 20
 	if *runsFlag > 0 {
 		turns = 1000

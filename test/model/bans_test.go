@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // setBan changes block_for, or removes it if For is 0.
@@ -46,6 +47,7 @@ func bannedFor(d time.Duration) Config {
 }
 
 func TestBanKeepsItsEndWhenBlockForChanges(t *testing.T) {
+	machine.Heavy(t)
 	for _, next := range []time.Duration{0, time.Second, time.Hour} {
 		everywhere(t, bannedFor(time.Minute), tokens(10), tokens(1), pass{10 * time.Second},
 			setBan{For: next}, tokens(1), pass{10 * time.Second}, tokens(1), rollback{}, tokens(1),

@@ -46,7 +46,7 @@ func TestRandomSequences(t *testing.T) {
 			if !(featureSet{}).with(forced...).isComparable(run.target) {
 				t.Skip("the target does not support these features")
 			}
-			first, count := *seedFlag, machine.Some(t, run.count/4, run.count/10, run.count)
+			first, count := *seedFlag, machine.Some(t, run.count/10, run.count/10, run.count)
 			if *explore > 0 {
 				if count = *explore; first == 0 {
 					first = machine.Rand(t, 0).IntN(1 << 30)

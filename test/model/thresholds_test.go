@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/node/meter/webhook"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/receiver"
 )
 
@@ -142,6 +143,7 @@ func (r *runner) compareNotifications() {
 }
 
 func TestThresholdsAcrossMoves(t *testing.T) {
+	machine.Heavy(t)
 	replay(t, sequence{Target: onCluster, Notify: true, Config: userPolicy(tokenQuota("a", 100)), Steps: []step{
 		pass{time.Minute}, tokens(50), join{}, leave{Node: 0}, tokens(1), restart{Node: 0}, restart{Node: 1}, tokens(49),
 	}})

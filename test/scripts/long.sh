@@ -71,6 +71,7 @@ stage_random() {
 	tests -timeout 60m -v -run TestScenarios ./node/ownership -ownership.runs 200 | grep -v '^ *--- PASS\|^=== '
 	tests -timeout 60m -v -run 'TestFleet' ./test/sim -fleets 500 | tail -n 20
 	tests -timeout 60m -v -run TestFleetHasOneDecider ./node/ownership -ownership.runs 1000 | tail -n 4
+	tests -timeout 60m -run TestSettingsHistories ./test/sim -fleets 1000
 	tests -timeout 60m -run TestLife ./test/sim -fleets 3
 	tests -timeout 60m -v -run 'TestChurnLeaksNothing' ./test/sim -comings 1000 | grep -v '^=== '
 }

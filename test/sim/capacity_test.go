@@ -153,6 +153,7 @@ func TestFullTablesSurviveRestartAndCrash(t *testing.T) {
 
 // TestStarvationWithFullTables causes more takeovers than the memory budget of merges holds.
 func TestStarvationWithFullTables(t *testing.T) {
+	machine.Heavy(t)
 	machine.SkipRace(t)
 	for seed := range uint64(1) {
 		withAndWithoutDisks(t, func(t *testing.T, disks bool) {

@@ -10,6 +10,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // hotReservedGroups are keys that are asked for so often that their tokens are lent.
@@ -89,6 +90,7 @@ const leaseMoment = 600 * time.Millisecond
 
 // TestLeasedReservationsSurviveCrashes: nodes die, and no more is admitted than what was lent and booked in the last moment before. What a node had on lease is lost.
 func TestLeasedReservationsSurviveCrashes(t *testing.T) {
+	machine.Heavy(t)
 	for seed := range fleetSeeds(t) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newLeasedReserver(t, seed, 4)

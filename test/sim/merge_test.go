@@ -152,6 +152,7 @@ func withAndWithoutDisks(t *testing.T, test func(t *testing.T, disks bool)) {
 // TestCPUStarvationKeepsQuotas causes repeated takeovers, some without any state, although no process exits. No
 // usage may be lost in the end.
 func TestCPUStarvationKeepsQuotas(t *testing.T) {
+	machine.Heavy(t)
 	machine.SkipRace(t) // it takes half a minute there
 	for seed := range uint64(max(*manyLives, machine.Few(1, 10))) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -49,6 +49,7 @@ func (l *lives) refundAll(at string, tokens int64) {
 // TestPendingMergeSurvives: the nodes that took over are replaced before the missing state turns up.
 // A refund that they have accepted meanwhile stands.
 func TestPendingMergeSurvives(t *testing.T) {
+	machine.Heavy(t)
 	machine.SkipRace(t)
 	stay := sevenNodes[:5]
 	roll := func(end func(l *lives, name string)) func(*lives) {
@@ -114,6 +115,7 @@ func TestPendingMergeSurvives(t *testing.T) {
 // TestMergeOnceAtSecondTakeover: an owner can no longer send, just before it would merge or just after, and
 // is replaced. The next owner merges the same state, and then the one between returns.
 func TestMergeOnceAtSecondTakeover(t *testing.T) {
+	machine.Heavy(t)
 	machine.SkipRace(t)
 	for _, merged := range []bool{false, true} {
 		t.Run(fmt.Sprint("merged=", merged), func(t *testing.T) {
@@ -159,6 +161,7 @@ func TestMergeOnceAtSecondTakeover(t *testing.T) {
 // TestMergeChains: up to three of seven nodes are cut off at any time, and come and go at random. Tokens are
 // taken and refunded just before each change. In the end every key has exactly their sum.
 func TestMergeChains(t *testing.T) {
+	machine.Heavy(t)
 	machine.SkipRace(t)
 	for seed := range uint64(max(*manyLives, 1)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

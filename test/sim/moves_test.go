@@ -141,6 +141,7 @@ func TestRollingUpgrade(t *testing.T) {
 // TestManyGroupsOverSlowLinks: everything has a copy in the end, also if it takes much longer than a snapshot may take, and the
 // nodes do not lose each other over it.
 func TestManyGroupsOverSlowLinks(t *testing.T) {
+	machine.Heavy(t)
 	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, 1, fleetGroups(), nil)

@@ -14,6 +14,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // reserver makes reservations of one fleet, as a gateway would, with everything that may go wrong, and notes what should count in the end.
@@ -358,6 +359,7 @@ func TestReservationsAreExact(t *testing.T) {
 
 // TestReservationsSurviveCrashes: nodes die, and no more is lost or admitted than what was said in the last moment before.
 func TestReservationsSurviveCrashes(t *testing.T) {
+	machine.Heavy(t)
 	for seed := range fleetSeeds(t) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &reserver{fleet: newFleet(t, seed, reservedGroups(1e6), func(c *node.Config) { c.Deadline = 50 * time.Millisecond })}

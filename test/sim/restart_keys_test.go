@@ -26,6 +26,7 @@ func (d slowEntries) Entries(after bucket.ID, limit int) ([]table.Entry, error) 
 // After all nodes have crashed, a stored API key is valid or unavailable, but never invalid. If all
 // nodes start together, no owner decides a key without its override.
 func TestRestartNeverRejectsStoredKeys(t *testing.T) {
+	machine.Heavy(t)
 	machine.SkipRace(t)
 	for _, late := range []int{0, 2} {
 		t.Run(fmt.Sprint(late, " late nodes"), func(t *testing.T) {

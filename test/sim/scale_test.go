@@ -32,6 +32,7 @@ const (
 // TestScale measures what one node needs in a cluster of whole nodes: idle, under load, and when something changes. It bounds the counts, and only
 // reports times and memory.
 func TestScale(t *testing.T) {
+	machine.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		empty := memoryInUse()
 		s := newScaled(t, cmp.Or(*scaleNodes, 12))

@@ -343,6 +343,7 @@ func (z *randomZones) judge(f *fleet) {
 // TestFleetZones is TestFleetFaults with more nodes, in zones that fail as a whole. Its runs take
 // longer, so it makes a fifth as many.
 func TestFleetZones(t *testing.T) {
+	machine.Heavy(t)
 	machine.SkipRace(t)
 	for s := range fleetSeeds(t) {
 		if s%5 != 1 && *seed == 0 {

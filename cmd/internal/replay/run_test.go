@@ -359,6 +359,7 @@ func (e *endless) Read(b []byte) (int, error) {
 
 // TestRunMemoryIsIndependentOfLogSize: what is held after 130,000 requests is what was held after 80,000.
 func TestRunMemoryIsIndependentOfLogSize(t *testing.T) {
+	machine.Heavy(t)
 	machine.SkipRace(t)
 	log, err := weblog.Open([]string{"-"}, &endless{}, weblog.Options{})
 	if err != nil {
