@@ -23,6 +23,7 @@ func capacityOf(n *Node) func() overview.Capacity {
 			TableBound: n.cfg.TableBytes, ReplicaBytes: p.ReplicaBytes, FailoverBytes: p.FailoverBytes,
 			ReplicasBehind: p.Behind, ReplicasTruncated: p.Truncated,
 			WritesFail: p.DiskFailed, UsageFull: meterStats(n.cfg.Meter).Full,
+			DiskHangs: n.diskHangs(), TableFull: n.engine.Owner.Table.IsFull(n.cl.Now()),
 		}
 		c.DiskFree, c.DiskSize = disks.Fullest()
 		return c

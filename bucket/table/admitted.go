@@ -27,7 +27,7 @@ func (t *Table) HasRoomFor(part int, keys map[bucket.ID]*Group) bool {
 			return false
 		}
 	}
-	return logs == 0 || p.log != nil && p.log.Size()-p.log.Used() >= logs
+	return logs == 0 || p.log != nil && p.log.free() >= logs
 }
 
 // DebitAdmitted is like Debit, but exceeds the memory bound if necessary.

@@ -136,9 +136,8 @@ func (bs *bookings) reserveNew(
 		}
 	}
 	asID := bs.fitsAsID(r)
-	if !asID && !bs.hasRoom() {
-		bs.table.refused.Add(1)
-		return a, ErrFull
+	if !asID && !bs.hasRoomFor(id) {
+		return a, bs.table.refuse(now)
 	}
 	if a, err = bs.admit(id, g, now, who, r, nil, cost, perLimit); err != nil || !a.Decision.Allowed {
 		return a, err

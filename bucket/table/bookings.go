@@ -159,6 +159,12 @@ func (bs *bookings) hasRoom() bool {
 	return used.Load() < limit
 }
 
+// hasRoomFor is hasRoom for a key. A protected one may exceed the budget by 1/spareShare of it.
+func (bs *bookings) hasRoomFor(id bucket.ID) bool {
+	limit := bs.table.maxBytes / reservationShare
+	return bs.hasRoom() || (bs.part.isProtected(id) && bs.table.reservationBytes.Load() < limit+limit/spareShare)
+}
+
 func (bs *bookings) evictDone(oldest int) {
 	for _, number := range bs.order[:oldest] {
 		delete(bs.done, number)

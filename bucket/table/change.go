@@ -183,8 +183,7 @@ func (t *Table) rearrange(
 	if len(old.limits) != len(g.limits) {
 		buf, ok := t.slabWithRoom(p, id, len(g.limits), now)
 		if !ok {
-			t.refused.Add(1)
-			return nil, g, ErrFull
+			return nil, g, t.refuse(now)
 		}
 		slot = s.find(id)
 		to = buf.insert(id, slot[metaWord])

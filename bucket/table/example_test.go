@@ -134,3 +134,23 @@ func ExampleTable_TakenOver() {
 	// empty: 0 where the copy has 7, and 0 of a key that it does not know
 	// full: 10 where the copy has 7, and 10 of a key that it does not know
 }
+
+// A table that a flood has filled still admits a protected key.
+func ExampleTable_Protect() {
+	limits := table.NewLimits(1000)
+	group, _ := limits.Intern([]bucket.Limit{{Count: 3, Per: time.Hour, Burst: 3}})
+	defer group.Release()
+	t, _ := table.New(1, 64<<10, limits, table.Lending{})
+	for i := uint64(1); !t.IsFull(0); i++ {
+		t.Take(0, bucket.ID{Lo: i * 0x9e3779b97f4a7c15}, group, 0, 1)
+	}
+	ann := bucket.ID{Hi: 1, Lo: 2}
+	_, _, err := t.Take(0, ann, group, 0, 1)
+	fmt.Println(err)
+	t.Protect(0, ann)
+	d, _, err := t.Take(0, ann, group, 0, 1)
+	fmt.Println(d.Allowed, err)
+	// Output:
+	// the table of buckets has reached its memory bound
+	// true <nil>
+}

@@ -9,6 +9,8 @@ import (
 
 // extras holds the parts of a partition that few groups need.
 type extras struct {
+	protected []bucket.ID // the latest keys passed to Protect
+
 	lenders         []lenderEntry        // indexed by lenderIndex
 	burned, recalls int64                // totals of lenders that were removed
 	histories       map[slotKey]*history // for slots that have historyFlag

@@ -13,8 +13,12 @@ import (
 type slotLog struct {
 	bucket.Log
 	counted    int            // entries accounted in Table.bytes
+	spare      int            // entries that only protected keys may use
 	lastExpiry bucket.Instant // time of the last expireLog
 }
+
+// free returns the number of entries that any key may use.
+func (l *slotLog) free() int { return l.Size() - l.spare - l.Used() }
 
 // windowLog returns the partition's log, or nil.
 func (p *partition) windowLog() *bucket.Log {
@@ -39,23 +43,26 @@ func (t *Table) ensureLogRoom(p *partition, g *Group, now bucket.Instant) bool {
 	if p.log == nil {
 		p.log = &slotLog{Log: bucket.Log{Bounded: true}}
 	}
-	if p.log.Size()-p.log.Used() >= g.logs {
+	if p.log.free() >= g.logs {
 		return true
 	}
 	more := max(minLog, p.overflow.growth(p.log.Size()))
 	if t.bytes.Add(int64(more)*bucket.LogEntryBytes) <= t.bound(p) {
 		p.log.Grow(more)
 		p.log.counted += more
+		if p.overflow == withinBound {
+			t.releaseSpareLog(p.log)
+		}
 		return true
 	}
 	t.bytes.Add(-int64(more) * bucket.LogEntryBytes)
 	if now-p.log.lastExpiry >= expiryInterval {
 		t.expireLog(p, now)
-		if p.log.Size()-p.log.Used() < g.logs {
+		if p.log.free() < g.logs {
 			t.dropDeletedLogs(p)
 		}
 	}
-	return p.log.Size()-p.log.Used() >= g.logs
+	return p.log.free() >= g.logs
 }
 
 // canJoin reports whether a slot's sliding windows can admit a request without a new log entry.
@@ -107,6 +114,7 @@ func (t *Table) accountLog(p *partition) {
 	t.bytes.Add(int64(size-p.log.counted) * bucket.LogEntryBytes)
 	p.log.counted = size
 	if size == 0 {
+		t.releaseSpareLog(p.log)
 		p.log = nil
 	}
 }

@@ -23,7 +23,7 @@ func (t *Table) clear(p *partition) {
 		t.dropInactive(p, slot)
 		t.groupOf(slot).Release()
 	})
-	t.bytes.Add(-p.bytes())
+	t.account(p, -1)
 	if p.extras != nil {
 		p.extras.lenders = nil
 	}
@@ -78,7 +78,7 @@ func (t *Table) Move(part int, to *Table) error {
 	p.overrides = moved.overrides
 	p.inactive = moved.inactive
 	p.updateReady()
-	to.bytes.Add(p.bytes())
+	to.account(p, 1)
 	to.attachBookings(p, moved.bookings)
 	if len(hot) == 0 {
 		return nil
@@ -128,7 +128,7 @@ func (t *Table) detachAll(part int) (all contents, hot []lenderEntry) {
 			p.extras.recalls += s.Recalls()
 		}
 	}
-	t.bytes.Add(-p.bytes())
+	t.account(p, -1)
 	all = contents{p.single, p.multi, p.log, p.holds, p.loss, p.overrides, p.detachBookings(), p.inactive}
 	p.inactive = nil
 	p.single = nil

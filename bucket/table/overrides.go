@@ -36,8 +36,8 @@ const (
 	RemovedFor = 7 * 24 * time.Hour
 	// entryBytes is the approximate size of an entry, excluding its text.
 	entryBytes = 96
-	// Entries may exceed the memory bound by 1/entryReserve of it, so that a flood of made-up keys
-	// cannot prevent overrides from being set.
+	// Entries are accepted while they alone fit into the memory bound, so that no flood of keys can
+	// prevent a change of settings. Beyond that, the table may exceed the bound by 1/entryReserve of it.
 	entryReserve = 8
 	// maxTexts bounds the cache through which entries share equal texts.
 	maxTexts = 4096
@@ -188,8 +188,10 @@ func (t *Table) setEntry(p *partition, e Entry, saved bool) error {
 	if isName(e.Text) {
 		bound = t.maxBytes // names must not use the extra room of overrides
 	}
-	if t.bytes.Add(delta) > max(bound, t.bound(p)) && delta > 0 {
+	total, ofEntries := t.bytes.Add(delta), t.entriesBytes.Add(delta)
+	if delta > 0 && ofEntries > t.maxBytes && total > max(bound, t.bound(p)) {
 		t.bytes.Add(-delta)
+		t.entriesBytes.Add(-delta)
 		return ErrFull
 	}
 	es.bytes += delta
@@ -298,6 +300,7 @@ func (t *Table) expireTombstones(p *partition, now bucket.Instant) {
 			p.overrides.tombstones--
 			p.overrides.bytes -= entryBytes
 			t.bytes.Add(-entryBytes)
+			t.entriesBytes.Add(-entryBytes)
 		}
 	}
 }

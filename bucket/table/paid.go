@@ -22,9 +22,8 @@ func (bs *bookings) adoptPaid(id bucket.ID, g *Group, now bucket.Instant, r *boo
 		return true, nil
 	case bs.find(r.Number, now) != nil || bs.isDone(r.Number, now):
 		return false, nil
-	case !bs.hasRoom():
-		bs.table.refused.Add(1)
-		return false, ErrFull
+	case !bs.hasRoomFor(id):
+		return false, bs.table.refuse(now)
 	}
 	b := &reservation{id: id, taken: now - bucket.Instant(r.PaidAgo)}
 	bs.noteInactive(b, g)

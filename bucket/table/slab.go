@@ -28,6 +28,7 @@ type slab struct {
 	words         []uint64
 	stride        int // words per slot
 	slots         int // capacity
+	spare         int // the part of slots that only protected keys may fill
 	used          int
 	failedInserts int            // inserts that found no room since the last sweep
 	swept         bucket.Instant // time of the last sweep
@@ -43,6 +44,9 @@ func unpack(meta uint64) uint32 { return uint32(meta&^inactiveFlag - 1) }
 
 // at returns slot i.
 func (s *slab) at(i int) []uint64 { return s.words[i*s.stride : (i+1)*s.stride : (i+1)*s.stride] }
+
+// bytesOf returns the memory of a number of slots.
+func (s *slab) bytesOf(slots int) int64 { return int64(slots) * int64(s.stride) * wordBytes }
 
 // groupSize returns the number of states in each slot.
 func (s *slab) groupSize() int { return (s.stride - headWords) / stateWords }

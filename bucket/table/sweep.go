@@ -8,14 +8,14 @@ import (
 
 // slabWithRoom returns the slab for groups with that number of states, and whether it has room for
 // the key id. It grows the slab while the memory bound allows. After that it sweeps unused groups,
-// fills the slab beyond its usual load, and finally evicts groups of deleted policies. It may move
-// other slots, which invalidates slices that refer to them.
+// fills the slab beyond its usual load, evicts groups of deleted policies, and finally uses spare
+// capacity. It may move other slots, which invalidates slices that refer to them.
 func (t *Table) slabWithRoom(p *partition, id bucket.ID, states int, now bucket.Instant) (*slab, bool) {
 	s := p.slab(states)
 	if s == nil {
 		return t.newSlab(p, id, states, now)
 	}
-	if (s.used+1)*5 <= s.slots*4 || t.grow(s) {
+	if (s.used+1)*5 <= (s.slots-s.spare)*4 || t.grow(s) {
 		return s, true
 	}
 	if p.overflow != withinBound && (s.hasRoom() || t.resizeWithin(t.bound(p), s, s.nextSize(p.overflow))) {
@@ -25,13 +25,19 @@ func (t *Table) slabWithRoom(p *partition, id bucket.ID, states int, now bucket.
 	if s.failedInserts > s.slots/sweepShare || now-s.swept >= sweepInterval {
 		t.sweep(p, s, now)
 	}
-	return s, s.hasRoom() || t.evictDeleted(p, s, id, now) && (s.hasRoom() || t.grow(s))
+	if s.hasRoom() || t.evictDeleted(p, s, id, now) && (s.hasRoom() || t.grow(s)) {
+		return s, true
+	}
+	return s, t.ensureSpareSlot(p, s, id)
 }
 
 // hasRoom reports whether one more slot fits into a slab that cannot grow.
 func (s *slab) hasRoom() bool { return s.hasRoomFor(1) }
 
-func (s *slab) hasRoomFor(keys int) bool { return (s.used+keys)*16 <= s.slots*15 }
+func (s *slab) hasRoomFor(keys int) bool { return fits(s.used+keys, s.slots-s.spare) }
+
+// fits reports whether a number of keys stays within the highest load of a number of slots.
+func fits(keys, slots int) bool { return keys*16 <= slots*15 }
 
 func (t *Table) grow(s *slab) bool { return t.resize(s, s.nextSize(withinBound)) }
 
@@ -41,7 +47,8 @@ func (s *slab) nextSize(o overflow) int { return s.slots + max(o.growth(s.slots)
 func (t *Table) newSlab(p *partition, id bucket.ID, states int, now bucket.Instant) (*slab, bool) {
 	s := &slab{stride: headWords + states*stateWords}
 	if !t.resizeWithin(t.bound(p), s, minSlots) {
-		if !t.evictDeleted(p, nil, id, now) || !t.resize(s, minSlots) {
+		freed := t.evictDeleted(p, nil, id, now) && t.resize(s, minSlots)
+		if !freed && !t.ensureSpareSlot(p, s, id) {
 			return nil, false
 		}
 	}
@@ -68,12 +75,18 @@ const (
 func (t *Table) resize(s *slab, slots int) bool { return t.resizeWithin(t.maxBytes, s, slots) }
 
 func (t *Table) resizeWithin(bound int64, s *slab, slots int) bool {
-	delta := int64(slots-s.slots) * int64(s.stride) * wordBytes
+	delta := s.bytesOf(slots - s.slots)
 	if t.bytes.Add(delta) > bound && delta > 0 {
 		t.bytes.Add(-delta)
 		return false
 	}
+	spare := s.spare
 	*s = s.resized(slots)
+	if delta >= 0 && t.bytes.Load() > t.maxBytes {
+		s.spare = spare
+	} else {
+		t.spareBytes.Add(-s.bytesOf(spare))
+	}
 	return true
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"sync/atomic"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -11,13 +12,15 @@ import (
 
 // ErrFull is returned when a key needs more memory, the table has reached its bound, and nothing
 // can be removed. Keys that already have a slot are decided as usual, unless their number of limits
-// changes, which needs a new slot.
+// changes, which needs a new slot. Keys with an entry get spare memory first: see Protect.
 var ErrFull = errors.New("the table of buckets has reached its memory bound")
 
 // MinBytesPerPartition is the smallest memory bound that lets every partition hold a few groups.
 const MinBytesPerPartition = minSlots * (headWords + stateWords) * wordBytes
 
 const minSlots = 8
+
+const neverRefused = math.MinInt64
 
 // A Table stores groups by partition and ID. Each partition has its own lock, and all methods are
 // safe for concurrent use.
@@ -26,10 +29,13 @@ type Table struct {
 	parts            []partition
 	maxBytes         int64
 	bytes            atomic.Int64 // memory that counts against maxBytes
+	entriesBytes     atomic.Int64 // the part of bytes that entries use
+	spareBytes       atomic.Int64 // the part of bytes that is set aside for protected keys
 	wall             atomic.Int64
 	reservationBytes atomic.Int64 // memory of all reservations
 	idBytes          atomic.Int64 // memory of all request IDs
 	refused          atomic.Uint64
+	refusedAt        atomic.Int64 // the instant of the last refusal, or neverRefused
 	changed          atomic.Int64 // partitions whose changeList is not empty
 	tracksUnsaved    bool         // see SaveEntries
 
@@ -51,6 +57,7 @@ func New(partitions int, maxBytes int64, limits *Limits, lending Lending) (*Tabl
 	}
 	t := &Table{limits: limits, parts: make([]partition, partitions), maxBytes: maxBytes, lending: lending}
 	t.withheld = make([]func(*Group) bool, partitions)
+	t.refusedAt.Store(neverRefused)
 	lists := make([]changeList, partitions)
 	for i := range t.parts {
 		t.parts[i].epoch, t.parts[i].ready = lending.Epoch, true
@@ -175,9 +182,8 @@ func (t *Table) resolveWith(
 		cur = t.skipping(p, slot, old, g)
 		defer cur.Release()
 	}
-	if !t.ensureLogRoom(p, cur, now) && (cur != old || !t.canJoin(p, slot, cur)) {
-		t.refused.Add(1)
-		return nil, g, ErrFull
+	if !t.ensureLogRoom(p, cur, now) && !t.ensureSpareLog(p, id, cur) && (cur != old || !t.canJoin(p, slot, cur)) {
+		return nil, g, t.refuse(now)
 	}
 	if slot == nil {
 		return nil, g, nil
@@ -314,8 +320,7 @@ func (t *Table) takeNew(
 func (t *Table) newSlot(p *partition, id bucket.ID, g *Group, now bucket.Instant) ([]uint64, error) {
 	s, ok := t.slabWithRoom(p, id, len(g.limits), now)
 	if !ok {
-		t.refused.Add(1)
-		return nil, ErrFull
+		return nil, t.refuse(now)
 	}
 	return p.insert(s, id, g), nil
 }

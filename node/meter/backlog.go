@@ -93,7 +93,7 @@ func (m *Meter) pause(behind func() bool) {
 }
 
 // isFlushBehind reports whether the current interval is overdue although the spool works.
-func (m *Meter) isFlushBehind() bool { return m.load() >= pauseLoad && !m.full.Load() }
+func (m *Meter) isFlushBehind() bool { return m.load() >= pauseLoad && !m.isFull() }
 
 // areClaimsBehind reports whether the caller of Await should wait.
 func (m *Meter) areClaimsBehind(o *Once) bool {
@@ -114,7 +114,7 @@ func (m *Meter) hasRoomForClaim(o *Once) bool {
 }
 
 // acceptsGaps reports whether usage that does not fit into memory is reported as a gap now.
-func (m *Meter) acceptsGaps() bool { return m.full.Load() && !m.cfg.DenyWhenFull }
+func (m *Meter) acceptsGaps() bool { return m.isFull() && !m.cfg.DenyWhenFull }
 
 // RefusesReservations reports whether new reservations must be denied now, because
 // Config.MaxWaiting is reached.

@@ -32,11 +32,11 @@ func (m *Meter) Flush(ctx context.Context) error {
 		case closed:
 			return nil
 		case !claiming:
-			return m.flush(false)
+			return m.flushUnlessHung()
 		}
 		select {
 		case <-ctx.Done():
-			return errors.Join(m.flush(false), errors.New("the usage of some requests is not confirmed yet"))
+			return errors.Join(m.flushUnlessHung(), errors.New("the usage of some requests is not confirmed yet"))
 		case <-time.After(20 * time.Millisecond):
 		}
 	}

@@ -98,13 +98,13 @@ func (iv *interval) eventCount() int { return len(iv.counters) + len(iv.lost) }
 
 // hasRoom reports whether the current interval can accept more usage. A disk that is merely slow is
 // no reason to drop any. m.mu must be held.
-func (m *Meter) hasRoom() bool { return m.load() < maxLoad || !m.full.Load() }
+func (m *Meter) hasRoom() bool { return m.load() < maxLoad || !m.isFull() }
 
 // load returns the size of the current interval, in multiples of the size at which it is flushed
 // early, and requests that flush. m.mu must be held.
 func (m *Meter) load() int64 {
 	load := max(int64(len(m.current.counters)/flushCounters), m.current.journal.appended()/flushBytes)
-	if load > 0 && !m.full.Load() {
+	if load > 0 && !m.isFull() {
 		m.flushSoon.Send()
 	}
 	return load
@@ -144,7 +144,7 @@ func (m *Meter) flushLoop(ctx context.Context) {
 	for {
 		now := time.Now()
 		wait := now.Truncate(m.cfg.Interval).Add(m.cfg.Interval).Sub(now)
-		if m.full.Load() {
+		if m.isFull() {
 			wait = min(wait, time.Second)
 		}
 		select {
@@ -153,7 +153,11 @@ func (m *Meter) flushLoop(ctx context.Context) {
 		case <-m.flushSoon:
 		case <-time.After(wait):
 		}
-		if err := m.flush(false); err != nil {
+		if ctx.Err() != nil { // Close makes the last flush
+			return
+		}
+		if err := m.flushUnlessHung(); err != nil {
+			m.full.Store(true) // a hang has kept flush from doing so
 			m.reportWriteError(err)
 		}
 	}

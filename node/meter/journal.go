@@ -13,6 +13,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/drossel-dev/drossel/node/internal/base/stall"
 )
 
 // journalFormat is the version of the journal format.
@@ -44,7 +46,7 @@ func encode(r record) []byte {
 // nil journal is empty.
 type journal struct {
 	file        *os.File
-	dir         string
+	disk        *stall.Guard
 	initialSize int64 // size of the header and the carried-over claims
 	size        atomic.Int64
 
@@ -73,11 +75,19 @@ func (m *Meter) openJournal() error {
 	if m.current.journal != nil {
 		return nil
 	}
-	file, err := os.OpenFile(m.spool.path(m.current.name()+journalSuffix), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	path := m.spool.path(m.current.name() + journalSuffix)
+	var file *os.File
+	err := m.disk.Do(func() (err error) {
+		file, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+		return err
+	}, func() {
+		file.Close()
+		os.Remove(path)
+	})
 	if err != nil {
 		return err
 	}
-	j := &journal{file: file, dir: m.cfg.Dir}
+	j := &journal{file: file, disk: &m.disk}
 	if err = j.append(encode(record{Header: &m.current.header})); err == nil {
 		var lines []byte
 		for _, pc := range m.pending {
@@ -107,11 +117,17 @@ func (m *Meter) carryOverClaims() (err error) {
 
 // append writes all lines or none.
 func (j *journal) append(lines []byte) error {
-	if _, err := j.file.WriteAt(lines, j.size.Load()); err != nil {
-		return errors.Join(err, j.file.Truncate(j.size.Load()))
+	size := j.size.Load()
+	err := j.disk.Do(func() error {
+		if _, err := j.file.WriteAt(lines, size); err != nil {
+			return errors.Join(err, j.file.Truncate(size))
+		}
+		return nil
+	}, func() { _ = j.file.Truncate(size) }) // the request may have been denied, so it must not be replayed
+	if err == nil {
+		j.size.Add(int64(len(lines)))
 	}
-	j.size.Add(int64(len(lines)))
-	return nil
+	return err
 }
 
 // appended returns the number of bytes written since the journal was created.
@@ -137,7 +153,7 @@ func (j *journal) sync() error {
 		return err
 	}
 	if j.synced == 0 {
-		syncDir(j.dir)
+		syncDir(j.disk.Dir)
 	}
 	j.synced = size
 	return nil

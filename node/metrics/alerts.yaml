@@ -150,6 +150,14 @@ groups:
           summary: Node {{ $labels.instance }} cannot write durable limits to its disk.
           description: Free some space, or replace the disk. Do not stop all nodes meanwhile.
 
+      - alert: DrosselDiskHung
+        expr: drossel_disk_hung == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The disk of {{ $labels.instance }} does not answer.
+          description: Check the volume and its file system. The node saves nothing, and denies policies with exact usage.
+
       - alert: DrosselOwnersSlow
         expr: |
           sum by (job, instance) (rate(drossel_checks_timed_out_total[2m]))

@@ -159,6 +159,8 @@ var (
 		"Memory used by this node's replicas of other owners' partitions.")
 	incompleteReplicas = desc("replication_incomplete_partitions",
 		"Owned partitions whose replicas are over five seconds behind, and replicas here that were truncated.")
+	diskHung = desc("disk_hung",
+		"1 while a disk that has the node's data or usage does not answer.")
 	diskFree = desc("disk_free_bytes",
 		"Free space on the fullest disk that has the node's data or usage.")
 	diskSize = desc("disk_size_bytes",
@@ -240,7 +242,7 @@ func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 		redisDebtsOpen, redisDebtsSettled, redisDebtsDropped,
 
 		durableSavedBytes, durableWriteFailures, durableRestored,
-		tableBound, tableFailoverBytes, replicaBytes, incompleteReplicas, diskFree, diskSize,
+		tableBound, tableFailoverBytes, replicaBytes, incompleteReplicas, diskHung, diskFree, diskSize,
 
 		handoffs, takeovers, lossesConfirmed, fences, rejoins, outbid, authority, fenced, quorumRecoveries,
 		failingClosed, missingSettings, partitionStates, handoffDuration, ownershipMessages, ownershipMessageBytes,

@@ -21,6 +21,10 @@ type Capacity struct {
 	// WritesFail is set while durable limits cannot be written, and UsageFull while usage cannot.
 	WritesFail bool `json:"writes_fail,omitempty"`
 	UsageFull  bool `json:"usage_full,omitempty"`
+	// DiskHangs is set while a disk with the node's data or usage does not answer.
+	DiskHangs bool `json:"disk_hangs,omitempty"`
+	// TableFull is set while the table has no room for some new keys, and for a minute after it refused one.
+	TableFull bool `json:"table_full,omitempty"`
 }
 
 // DiskIsFull reports whether less than 16 MiB is free.
@@ -38,7 +42,7 @@ func (c Capacity) LacksHeadroom() bool { return c.FailoverBytes > c.TableBound }
 // A Risk is a shortage of memory, disk space or replicas at some nodes.
 type Risk struct {
 	Headline, Detail string
-	// Acute is set if data is not being saved or replicated now. Otherwise the risk is an early warning.
+	// Acute is set if data is not being counted, saved or replicated now. Otherwise the risk is an early warning.
 	Acute bool
 }
 
@@ -47,14 +51,22 @@ var risks = []struct {
 	applies func(Capacity) bool
 	Risk
 }{
+	{
+		func(c Capacity) bool { return c.DiskHangs },
+		Risk{"The disk does not answer at %s.", "Counts, settings and usage are not saved there.", true},
+	},
 	{Capacity.DiskIsFull, Risk{"The disk is full at %s.", "Counts, settings and usage may not be saved.", true}},
 	{
-		func(c Capacity) bool { return c.WritesFail },
+		func(c Capacity) bool { return c.WritesFail && !c.DiskHangs },
 		Risk{"Writes to the disk fail at %s.", "Durable counts are lost if all nodes that have them stop.", true},
 	},
 	{
-		func(c Capacity) bool { return c.UsageFull },
+		func(c Capacity) bool { return c.UsageFull && !c.DiskHangs },
 		Risk{"The usage spool is full at %s.", "Metered requests are denied or not billed (--usage-when-full).", true},
+	},
+	{
+		func(c Capacity) bool { return c.TableFull },
+		Risk{"The table is full at %s.", "Fallbacks decide new keys. Raise --table-bytes, or add nodes.", true},
 	},
 	{
 		func(c Capacity) bool { return c.IncompleteReplicas() > 0 },

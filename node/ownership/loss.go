@@ -87,7 +87,7 @@ func (m *Machine) anyGone(now bucket.Instant, orphans bool) bool {
 // heir, it nominates the owner in the ring without the lost member, its zone (see Zones.Heirs) and
 // other silent members.
 func (m *Machine) askAboutLoss(now bucket.Instant, who Member, heirs []Heir) {
-	ids := m.zones.current.heirs(m.zones.of(who), except(m.recentlyHeard(now), who.ID))
+	ids := m.zones.current.heirs(m.zones.of(who), m.withoutAvoided(now, except(m.recentlyHeard(now), who.ID)))
 	owners := m.place(ids)
 	if owners == nil { // no other candidate, but the lost member may have restarted
 		ids = m.live(now)

@@ -50,6 +50,7 @@ func (m *Machine) updatePlacement(now bucket.Instant) {
 	if m.liveCount = len(live); m.liveCount == 0 {
 		return
 	}
+	live = m.withoutAvoided(now, live)
 	p := &m.placed
 	if !slices.Equal(live, p.wanted) {
 		if now-p.since >= bucket.Instant(m.cfg.Settle) {

@@ -44,6 +44,7 @@ func (m *Machine) Successors(now bucket.Instant) (ids []string, owners []uint16)
 		}
 	}
 	ids = slices.DeleteFunc(m.live(now), func(id string) bool { return id == m.self.ID })
+	ids = m.withoutAvoided(now, ids)
 	responsive := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return now < m.unresponsive[id] })
 	if len(responsive) > 0 {
 		ids = responsive

@@ -5,11 +5,13 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"go.etcd.io/bbolt"
 
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/internal/base/stall"
 )
 
 // auditPrefix starts the names of the bbolt buckets that hold the audit log, one for each kind of
@@ -26,9 +28,10 @@ const sequenceBytes = 8
 // ones in excess of limit. The error wraps ErrStore.
 func (s *Store) KeepAudit(kind string, records []node.AuditRecord, before time.Time, limit int) error {
 	name := []byte(auditPrefix + kind)
-	if len(records) == 0 && !s.hasExpired(name, before) {
+	if len(records) == 0 && (s.Hangs() || !s.hasExpired(name, before)) {
 		return nil // avoid a write transaction
 	}
+	records = slices.Clone(records) // the write may be abandoned
 	more := false
 	err := s.update(func(tx *writer) error {
 		b, err := tx.CreateBucketIfNotExists(name)
@@ -44,7 +47,7 @@ func (s *Store) KeepAudit(kind string, records []node.AuditRecord, before time.T
 		more, err = trimAudit(tx, name, before, limit)
 		return err
 	})
-	for more && err == nil {
+	for err == nil && more {
 		trimErr := s.update(func(tx *writer) (err error) {
 			more, err = trimAudit(tx, name, before, limit)
 			return err
@@ -73,20 +76,25 @@ func (s *Store) hasExpired(name []byte, before time.Time) (ok bool) {
 
 func putAuditRecord(tx *writer, name []byte, r *node.AuditRecord) error {
 	b := tx.Bucket(name)
-	number, err := b.NextSequence()
-	if err != nil {
-		return err
+	for ; ; r.Time = r.Time.Add(1) { // the time is taken if the clock has gone backwards
+		text, err := json.Marshal(r)
+		if err != nil {
+			return err
+		}
+		key := timeKey(r.Time)
+		old := b.Get(key)
+		if bytes.HasSuffix(old, text) { // a write that timed out has succeeded after all
+			return nil
+		}
+		if old != nil {
+			continue
+		}
+		number, err := b.NextSequence()
+		if err != nil {
+			return err
+		}
+		return tx.put(name, key, append(binary.BigEndian.AppendUint64(nil, number), text...))
 	}
-	key := timeKey(r.Time)
-	for b.Get(key) != nil { // the clock has gone backwards
-		r.Time = r.Time.Add(1)
-		key = timeKey(r.Time)
-	}
-	text, err := json.Marshal(r)
-	if err != nil {
-		return err
-	}
-	return tx.put(name, key, append(binary.BigEndian.AppendUint64(nil, number), text...))
 }
 
 // ReplaceAudit overwrites the stored audit records that have the same times as records. The error
@@ -148,6 +156,9 @@ func trimAudit(tx *writer, name []byte, before time.Time, limit int) (more bool,
 // Audit returns up to limit audit records that are newer than after, oldest first. The error wraps
 // ErrStore.
 func (s *Store) Audit(kind string, after time.Time, limit int) (records []node.AuditRecord, err error) {
+	if s.Hangs() { // a write may hold the database's locks
+		return nil, fmt.Errorf("%w: read the audit log in %s: %w", ErrStore, s.path, stall.ErrHung)
+	}
 	err = s.db.View(func(tx *bbolt.Tx) error {
 		b := tx.Bucket([]byte(auditPrefix + kind))
 		if b == nil {

@@ -125,7 +125,9 @@ func (s *Store) salvageJournal(name, reason string) error {
 // Batches calls fn for every stored batch of groups, in the order of writing, and stops at the
 // first error. fn may retain the batch.
 func (s *Store) Batches(fn func(node.Batch) error) error {
-	s.journalMu.Lock()
+	if err := s.disk.Lock(&s.journalMu); err != nil {
+		return fmt.Errorf("%w: read groups in %s: %w", ErrStore, s.dir, err)
+	}
 	defer s.journalMu.Unlock()
 	numbers, err := s.listJournals()
 	for _, n := range numbers {
@@ -143,25 +145,29 @@ func (s *Store) Batches(fn func(node.Batch) error) error {
 // KeepBatches appends batches to the journal and syncs it. compact reports whether the journals
 // have grown so much that the caller should replace them with KeepAllBatches.
 func (s *Store) KeepBatches(batches []node.Batch) (compact bool, err error) {
-	s.journalMu.Lock()
-	defer s.journalMu.Unlock()
-	if err := s.appendBatches(batches); err != nil {
+	var encoded []byte
+	for i := range batches {
+		encoded = appendBatch(encoded, &batches[i])
+	}
+	due := false
+	err = s.writeLocked(&s.journalMu, writeLimit, func() error {
+		err := s.appendJournal(encoded)
+		j := &s.journal
+		due = j.bytes+j.olderBytes > max(minCompactBytes, compactFactor*j.initialBytes)
+		return err
+	})
+	if err != nil {
 		return false, fmt.Errorf("%w: save groups in %s: %w", ErrStore, s.dir, err)
 	}
-	j := &s.journal
-	return j.bytes+j.olderBytes > max(minCompactBytes, compactFactor*j.initialBytes), nil
+	return due, nil
 }
 
-func (s *Store) appendBatches(batches []node.Batch) error {
+func (s *Store) appendJournal(b []byte) error {
 	j := &s.journal
 	if j.file == nil {
 		if err := s.startJournal(nil); err != nil {
 			return err
 		}
-	}
-	var b []byte
-	for i := range batches {
-		b = appendBatch(b, &batches[i])
 	}
 	if n, err := j.file.Write(b); err != nil {
 		if n > 0 { // remove the partial write, so that later batches stay readable
@@ -175,21 +181,24 @@ func (s *Store) appendBatches(batches []node.Batch) error {
 
 // startJournal creates the next journal and makes it the current one. If all is not nil, the
 // journal starts with that snapshot.
-func (s *Store) startJournal(all iter.Seq[node.Batch]) error {
+func (s *Store) startJournal(all *snapshot) error {
 	name := s.journalPath(s.lastJournal + 1)
 	size := int64(journalHeaderBytes)
 	err := writeFile(name, func(w io.Writer) error {
 		if _, err := w.Write(append([]byte(journalMagic), journalVersion)); err != nil || all == nil {
 			return err
 		}
-		for batch := range all {
+		for {
+			batch, ok, err := all.next()
+			if !ok {
+				return err
+			}
 			b := appendBatch(nil, &batch)
 			size += int64(len(b))
 			if _, err := w.Write(b); err != nil {
 				return err
 			}
 		}
-		return nil
 	})
 	if err != nil {
 		return err
@@ -208,8 +217,15 @@ func (s *Store) startJournal(all iter.Seq[node.Batch]) error {
 
 // KeepAllBatches replaces all stored batches with a snapshot, which compacts the journals.
 func (s *Store) KeepAllBatches(all iter.Seq[node.Batch]) error {
-	s.journalMu.Lock()
-	defer s.journalMu.Unlock()
+	snap := newSnapshot(all)
+	defer snap.close()
+	if err := s.writeLocked(&s.journalMu, 0, func() error { return s.replaceJournals(snap) }); err != nil {
+		return fmt.Errorf("%w: compact the journals in %s: %w", ErrStore, s.dir, err)
+	}
+	return nil
+}
+
+func (s *Store) replaceJournals(all *snapshot) error {
 	obsolete, err := s.listJournals()
 	if err == nil {
 		err = s.startJournal(all)
@@ -222,8 +238,5 @@ func (s *Store) KeepAllBatches(all iter.Seq[node.Batch]) error {
 	if err == nil {
 		s.journal.olderBytes = 0
 	}
-	if err != nil {
-		return fmt.Errorf("%w: compact the journals in %s: %w", ErrStore, s.dir, err)
-	}
-	return nil
+	return err
 }

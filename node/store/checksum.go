@@ -64,6 +64,11 @@ func (w *writer) put(name, key, value []byte) error {
 
 // update runs write in a transaction.
 func (s *Store) update(write func(*writer) error) error {
+	return s.disk.DoLong(writeLimit, func() error { return s.commit(write) }, nil)
+}
+
+// commit is update for a caller that is guarded against a hung disk itself.
+func (s *Store) commit(write func(*writer) error) error {
 	return s.db.Update(func(tx *bbolt.Tx) error {
 		w := &writer{tx, map[string]uint64{}}
 		if !isSealed(tx, tx.ID()-1) {

@@ -27,7 +27,9 @@ func (s *Store) Entries(after bucket.ID, limit int) (all []table.Entry, err erro
 
 // EntriesWhere is Entries for the IDs that wanted accepts. It does not read the others.
 func (s *Store) EntriesWhere(after bucket.ID, limit int, wanted func(bucket.ID) bool) (all []table.Entry, err error) {
-	s.entriesMu.Lock()
+	if err := s.disk.Lock(&s.entriesMu); err != nil {
+		return nil, fmt.Errorf("%w: %s: %w", ErrStore, s.path, err)
+	}
 	defer s.entriesMu.Unlock()
 	err = s.db.View(func(tx *bbolt.Tx) error {
 		b, err := s.openEntries(tx)
@@ -92,15 +94,21 @@ func (s *Store) KeepEntries(entries []table.Entry) error {
 		return cmp.Or(compareIDs(a.ID, b.ID), cmp.Compare(b.Number, a.Number))
 	})
 	newest = slices.CompactFunc(newest, func(a, b table.Entry) bool { return a.ID == b.ID })
-	s.entriesMu.Lock()
-	defer s.entriesMu.Unlock()
+	if err := s.writeLocked(&s.entriesMu, writeLimit, func() error { return s.saveEntries(newest) }); err != nil {
+		return fmt.Errorf("%w: save the overrides of %d keys in %s: %w", ErrStore, len(entries), s.path, err)
+	}
+	return nil
+}
+
+// saveEntries commits entries with distinct IDs, and indexes them. The caller holds entriesMu.
+func (s *Store) saveEntries(entries []table.Entry) error {
 	var written []entryKey
-	err := s.update(func(tx *writer) (err error) {
-		written, err = s.putEntries(tx, newest)
+	err := s.commit(func(tx *writer) (err error) {
+		written, err = s.putEntries(tx, entries)
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("%w: save the overrides of %d keys in %s: %w", ErrStore, len(entries), s.path, err)
+		return err
 	}
 	for _, k := range written {
 		s.index.put(k)
@@ -145,10 +153,17 @@ func (s *Store) putEntries(tx *writer, entries []table.Entry) (written []entryKe
 // ForgetEntries deletes the stored entries that match one of entries in both ID and number. The
 // error wraps ErrStore.
 func (s *Store) ForgetEntries(entries []table.Entry) error {
-	s.entriesMu.Lock()
-	defer s.entriesMu.Unlock()
+	entries = slices.Clone(entries)
+	if err := s.writeLocked(&s.entriesMu, writeLimit, func() error { return s.deleteEntries(entries) }); err != nil {
+		return fmt.Errorf("%w: delete the overrides of %d keys in %s: %w", ErrStore, len(entries), s.path, err)
+	}
+	return nil
+}
+
+// deleteEntries implements ForgetEntries. The caller holds entriesMu.
+func (s *Store) deleteEntries(entries []table.Entry) error {
 	var deleted []bucket.ID
-	err := s.update(func(tx *writer) error {
+	err := s.commit(func(tx *writer) error {
 		b, err := s.openEntries(tx.Tx)
 		if err != nil {
 			return err
@@ -166,7 +181,7 @@ func (s *Store) ForgetEntries(entries []table.Entry) error {
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("%w: delete the overrides of %d keys in %s: %w", ErrStore, len(entries), s.path, err)
+		return err
 	}
 	for _, id := range deleted {
 		s.index.remove(id)

@@ -51,7 +51,7 @@ func Import(r io.Reader, dir string, log *slog.Logger) (sum Summary, err error) 
 		return sum, wrap(fmt.Errorf("it has version %d, and this program reads %d: use the release that wrote it",
 			h.Drossel, stateVersion))
 	}
-	s, err := Open(dir, log)
+	s, err := open(dir, log)
 	if err != nil {
 		return sum, err
 	}

@@ -34,7 +34,7 @@ func (d *database) View(read func(*bbolt.Tx) error) error {
 // Scrub overwrites the free pages of the database, in which deleted records stay readable until bbolt
 // reuses them. node.Node.ForgetKey calls it. The error wraps ErrStore.
 func (s *Store) Scrub() error {
-	err := s.zeroFreePages()
+	err := s.disk.DoLong(0, s.zeroFreePages, nil)
 	if err == nil {
 		// The older of the two meta pages still refers to free pages, and is used if the newer is damaged.
 		err = s.update(func(*writer) error { return nil })

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/internal/base/stall"
 )
 
 // ErrStore is wrapped by every error of a store.
@@ -25,6 +26,7 @@ type Store struct {
 	dir  string
 	path string // of the database
 	log  *slog.Logger
+	disk stall.Guard
 
 	entriesMu sync.Mutex  // guards index, and is held during transactions on entries
 	index     *entryIndex // nil until it is needed
@@ -53,6 +55,16 @@ const (
 //
 // A server should check TokenLoss next. A nil log discards messages. The error wraps ErrStore.
 func Open(dir string, log *slog.Logger) (*Store, error) {
+	s, err := open(dir, log)
+	if err == nil {
+		s.disk.Dir = dir
+		s.disk.Timeout = hangTimeout
+	}
+	return s, err
+}
+
+// open is Open for a command that waits for the disk as long as it takes.
+func open(dir string, log *slog.Logger) (*Store, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
@@ -69,10 +81,15 @@ func Open(dir string, log *slog.Logger) (*Store, error) {
 	return s, nil
 }
 
-// Close closes the database and the current journal.
+// Close closes the database and the current journal. While the disk hangs, it fails and leaves them open.
 func (s *Store) Close() error {
-	s.journalMu.Lock()
-	defer s.journalMu.Unlock()
+	if err := s.writeLocked(&s.journalMu, 0, s.closeFiles); err != nil {
+		return fmt.Errorf("%w: close %s: %w", ErrStore, s.dir, err)
+	}
+	return nil
+}
+
+func (s *Store) closeFiles() error {
 	err := s.db.Close()
 	if f := s.journal.file; f != nil {
 		err = errors.Join(err, f.Close())

@@ -100,7 +100,8 @@ func (s *Store) createMarker(name string) error {
 	if s.hasMarker(name) {
 		return nil
 	}
-	if err := writeFile(filepath.Join(s.dir, name), func(io.Writer) error { return nil }); err != nil {
+	create := func() error { return writeFile(filepath.Join(s.dir, name), func(io.Writer) error { return nil }) }
+	if err := s.disk.DoLong(writeLimit, create, nil); err != nil {
 		return fmt.Errorf("%w: %w", ErrStore, err)
 	}
 	return nil

@@ -58,10 +58,11 @@ type dataDir struct {
 type mount struct {
 	*dataDir
 	killed atomic.Bool
+	hung   atomic.Bool
 }
 
 func (m *mount) unlessKilled(write func() error) error {
-	if m.killed.Load() {
+	if m.killed.Load() || m.Hangs() {
 		return errDiskFull
 	}
 	return write()
@@ -84,7 +85,7 @@ func (m *mount) KeepAllBatches(all iter.Seq[node.Batch]) error {
 }
 
 func (m *mount) KeepBatches(some []node.Batch) (rewrite bool, err error) {
-	if m.killed.Load() {
+	if m.killed.Load() || m.Hangs() {
 		return false, errDiskFull
 	}
 	return m.dataDir.KeepBatches(some)

@@ -2,7 +2,7 @@ package doctor
 
 import "fmt"
 
-// checkCapacity reports incomplete replicas, tables without headroom, and failing writes.
+// checkCapacity reports incomplete replicas, tables without room or headroom, and failing disks.
 func (f *findings) checkCapacity(m member) {
 	const moreMemory = "Raise --table-bytes and the node's memory, or add nodes."
 	c := m.Status.Capacity
@@ -27,7 +27,14 @@ func (f *findings) checkCapacity(m member) {
 		f.add(Warning, "memory", m.ID, "Replicas use more than --table-bytes, so the node may run out of memory.",
 			"Give all nodes the same --table-bytes, and all zones the same number of nodes. "+moreMemory)
 	}
-	if c.WritesFail {
+	if c.TableFull {
+		f.add(Problem, "memory", m.ID, "The table is full, so fallbacks decide new keys.",
+			"Stop the flood of keys, if there is one. "+moreMemory)
+	}
+	if c.DiskHangs {
+		f.add(Problem, "disk", m.ID, "The disk does not answer, so counts, settings and usage are not saved there.",
+			"Check the volume and its file system. The node recovers by itself when the disk answers.")
+	} else if c.WritesFail {
 		f.add(Problem, "disk", m.ID, "Durable limits cannot be written, and are lost if all nodes that have them stop.",
 			"Free some space, or replace the disk. The node's log has the error.")
 	}

@@ -160,13 +160,13 @@ const (
 
 // checkLoad reports a nearly full bucket table and a backlog of usage events.
 func (f *findings) checkLoad(m member) {
-	if float64(m.Status.TableBytes) > nearlyFull*float64(m.Facts.TableBound) {
+	if !m.Status.Capacity.TableFull && float64(m.Status.TableBytes) > nearlyFull*float64(m.Facts.TableBound) {
 		f.add(Warning, "memory", m.ID,
 			"Buckets use more than 90 % of --table-bytes. When it is exhausted, fallbacks decide for new keys.",
 			"Raise --table-bytes, or add nodes.")
 	}
 	switch {
-	case m.Facts.UsageFull:
+	case m.Facts.UsageFull && !m.Status.Capacity.DiskHangs:
 		f.add(Problem, "usage", m.ID, "The spool of usage events is full or not writable.",
 			"Fix --usage-sink, free disk space, or raise --usage-spool-bytes.")
 	case m.Facts.UsageAge > maxUsageAge:

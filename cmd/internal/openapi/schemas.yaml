@@ -873,6 +873,8 @@ derived:
       disk_size_bytes: The size of that disk, or 0 without one.
       writes_fail: Durable limits cannot be written.
       usage_full: Usage events cannot be stored.
+      disk_hangs: A disk with its data or usage does not answer.
+      table_full: Its table has no room for some new keys, or refused one in the last minute.
   overview.RingStatus:
     about: The distribution of partitions.
     fields: {node: *responded, epoch: *epoch, partitions: *total, parameters: The placement settings.}

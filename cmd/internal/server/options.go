@@ -174,10 +174,11 @@ func (o *Options) logger() (*slog.Logger, error) {
 		return nil, fmt.Errorf("--log-level is %q, want debug, info, warn or error", o.logLevel)
 	}
 	opt.Level = level
+	stderr := newLogWriter(os.Stderr, o.logJSON)
 	if o.logJSON {
-		return slog.New(logflood.New(slog.NewJSONHandler(os.Stderr, opt))), nil
+		return slog.New(logflood.New(slog.NewJSONHandler(stderr, opt))), nil
 	}
-	return slog.New(logflood.New(slog.NewTextHandler(os.Stderr, opt))), nil
+	return slog.New(logflood.New(slog.NewTextHandler(stderr, opt))), nil
 }
 
 // readSecret returns the cluster secret in the named file.

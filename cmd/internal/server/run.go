@@ -68,6 +68,7 @@ func (o *Options) Run(ctx context.Context, stdout, stderr io.Writer) error {
 	if o.metering.sink == "stdout" { // keep stdout for usage events only
 		out = stderr
 	}
+	defer watchDisks(disk, o.node.Meter)()
 	var closeWebhook func()
 	if o.node.Webhook, closeWebhook, err = o.webhook.open(o.dataDir, o.node.Logger); err != nil {
 		return err

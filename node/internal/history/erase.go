@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drossel-dev/drossel/node/internal/base/stall"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/transport"
 )
@@ -86,6 +87,9 @@ func (s *Service) formerMembers(ctx context.Context) (nodes []string) {
 func (s *Service) serveErase(_ transport.Hello, q eraseRequest) (found bool, err error) {
 	if s.store == nil {
 		return false, nil
+	}
+	if s.meter.Hangs() {
+		return false, stall.ErrHung
 	}
 	if err := s.copying.enter(s.cl.Life()); err != nil {
 		return false, err

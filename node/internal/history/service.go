@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/base/stall"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/history/totals"
 	"github.com/drossel-dev/drossel/node/meter"
@@ -116,6 +117,9 @@ func (s *Service) attend(gaps ...totals.Gap) error {
 func (s *Service) serveList(from transport.Hello, q listRequest) (listing, error) {
 	if s.store == nil {
 		return listing{Disabled: true}, nil
+	}
+	if s.meter.Hangs() { // a write may hold the store's lock
+		return listing{}, stall.ErrHung
 	}
 	_ = s.attend()                                                        // run repeats it, and logs the error
 	_ = totals.Witness(s.store, map[totals.ID]string{q.Current: from.ID}) // likewise, at its next copy

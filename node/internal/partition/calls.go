@@ -24,6 +24,7 @@ func (m *Manager) registerCalls(mux *cluster.Mux) {
 	getGroupsCall.Handle(mux, m.requireOwnership(m.serveGetGroups))
 	billsCall.Handle(mux, m.serveBills)
 	readSavedCall.Handle(mux, m.serveReadSaved)
+	hungDiskCall.Handle(mux, m.serveHungDisk)
 }
 
 // requireOwnership wraps a handler that needs the ownership machine, which a static cluster lacks.

@@ -94,7 +94,7 @@ func (s *Sender) SetSecrets(secrets string) error {
 }
 
 // Send writes events to disk, and delivers them in the background. After an error none of them is
-// delivered.
+// delivered, unless a disk that hung completes the write.
 func (s *Sender) Send(events ...Event) error {
 	if len(events) == 0 {
 		return nil

@@ -164,6 +164,13 @@ tests:
     promql_expr_test:
       - {eval_time: 20m, exp_samples: [], expr: *firing}
       - {eval_time: 40m, exp_samples: [{labels: '{alertname="DrosselDiskFailing"}', value: 1}], expr: *firing}
+  - name: a disk hangs
+    interval: 1m
+    input_series:
+      - {series: drossel_disk_hung, values: 0+0x20 1+0x20}
+    promql_expr_test:
+      - {eval_time: 20m, exp_samples: [], expr: *firing}
+      - {eval_time: 24m, exp_samples: [{labels: '{alertname="DrosselDiskHung"}', value: 1}], expr: *firing}
   - name: owners answer too late
     interval: 1m
     input_series:

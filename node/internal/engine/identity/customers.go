@@ -124,3 +124,10 @@ func (c *customers) read(ctx context.Context, stored bucket.ID) (*policy.Custome
 	}
 	return keystore.ReadCustomer(entry.Text)
 }
+
+// HasCustomerRecord reports whether Identify has found a record for the customer of a request.
+func (id *Identifier) HasCustomerRecord(set *rules.Set, req *policy.Request) bool {
+	cache := id.customers.cache
+	found, _ := cache.Confirmed(cache.ID(set.Policies.CustomerOf(req)), id.cl.Elapsed(), nil)
+	return found.Customer != nil
+}

@@ -9,16 +9,22 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"time"
+
+	"github.com/drossel-dev/drossel/node/internal/base/stall"
 )
 
 // The journal has one key in each line, as JSON. While it is compacted, its former content is in a second file.
 const journalName, formerName = "watched.jsonl", "watched.old.jsonl"
 
+// journalTimeout is how long a request waits for a write, which normally only reaches the page cache.
+const journalTimeout = 250 * time.Millisecond
+
 // A journal lets the next process finish the watch list of one that was killed. It is not synced, because
 // requests wait for its writes.
 type journal struct {
-	dir string
-	log *slog.Logger
+	disk stall.Guard
+	log  *slog.Logger
 
 	mu        sync.Mutex
 	file      *os.File // nil until the first write
@@ -28,7 +34,7 @@ type journal struct {
 	closed    bool
 }
 
-func (j *journal) path(name string) string { return filepath.Join(j.dir, name) }
+func (j *journal) path(name string) string { return filepath.Join(j.disk.Dir, name) }
 
 // recover returns the keys of an earlier process. It skips lines that a crash has torn.
 func (j *journal) recover() (keys []*key) {
@@ -65,14 +71,29 @@ func (j *journal) append(keys ...*key) bool {
 	}
 	var err error
 	if j.file == nil {
-		j.file, err = os.OpenFile(j.path(journalName), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+		err = j.openFile()
 	}
-	if err == nil {
-		_, err = j.file.Write(text)
+	if file := j.file; err == nil {
+		err = j.disk.Do(func() error {
+			_, err := file.Write(text)
+			return err
+		}, nil)
 	}
 	j.lines += len(keys)
 	j.report(err)
 	return err == nil
+}
+
+func (j *journal) openFile() error {
+	var file *os.File
+	err := j.disk.Do(func() (err error) {
+		file, err = os.OpenFile(j.path(journalName), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+		return err
+	}, func() { file.Close() })
+	if err == nil {
+		j.file = file
+	}
+	return err
 }
 
 // report logs the first of consecutive errors.
@@ -92,10 +113,13 @@ func (j *journal) compact(listed int, list func() []*key) {
 	if due && !j.hasFormer {
 		j.closeFile()
 		j.lines = 0
-		j.hasFormer = os.Rename(j.path(journalName), j.path(formerName)) == nil
+		rename := func() error { return os.Rename(j.path(journalName), j.path(formerName)) }
+		err := j.disk.Do(rename, nil)
+		j.hasFormer = err == nil || errors.Is(err, stall.ErrHung) // it may still happen
 	}
 	j.mu.Unlock()
-	if due && j.append(list()...) && os.Remove(j.path(formerName)) == nil {
+	remove := func() error { return os.RemoveAll(j.path(formerName)) }
+	if due && j.append(list()...) && j.disk.Do(remove, nil) == nil {
 		j.hasFormer = false // only compact and recover use it
 	}
 }

@@ -273,6 +273,7 @@ func (t *Tracker) refresh() {
 	})
 	if t.inQuorum {
 		next.Missed = withLosses(next.Missed, t.machine.Lost(), now)
+		next.Missed = withLosses(next.Missed, t.machine.Avoided(t.cfg.Timer.Now()), now) // their disks miss changes
 	}
 	if t.current.isOutdated(now) && next.Outdated == 0 {
 		next.Outdated = next.Written

@@ -1,0 +1,51 @@
+package node
+
+import (
+	"errors"
+	"time"
+)
+
+// A hangingStore knows whether its disk has stopped answering. Package node/store implements it.
+type hangingStore interface{ Hangs() bool }
+
+// storeHangs reports whether the disk of Config.Store or Config.Groups hangs.
+func (n *Node) storeHangs() bool {
+	for _, s := range []any{n.cfg.Store, n.cfg.Groups} {
+		if s, ok := s.(hangingStore); ok && s.Hangs() {
+			return true
+		}
+	}
+	return false
+}
+
+// diskHangs is storeHangs, but includes the disk of the meter.
+func (n *Node) diskHangs() bool {
+	return n.storeHangs() || (n.cfg.Meter != nil && n.cfg.Meter.Hangs())
+}
+
+// hungStepTimeout is how long a step of the shutdown is awaited while a disk hangs.
+const hungStepTimeout = 2 * time.Second
+
+var errDiskHangs = errors.New("a disk does not answer, so the node has not waited for its last writes: check the disk")
+
+// unlessDiskHangs runs a step of the shutdown. It leaves the step running, and returns errDiskHangs, if a
+// disk hangs after hungStepTimeout.
+func (n *Node) unlessDiskHangs(step func()) error {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		step()
+	}()
+	ticker := time.NewTicker(hungStepTimeout)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-done:
+			return nil
+		case <-ticker.C:
+			if n.diskHangs() {
+				return errDiskHangs
+			}
+		}
+	}
+}

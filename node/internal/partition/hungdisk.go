@@ -1,0 +1,64 @@
+package partition
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/ownership"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// A node whose disk hangs stays a voting member, but asks everybody to avoid it as an owner and as a
+// replica. The request expires unless it is repeated, so no message has to report the recovery.
+
+const (
+	announceInterval = 500 * time.Millisecond
+	// avoidFor is how long a request lasts. It keeps partitions from following a disk that stalls repeatedly.
+	avoidFor = 10 * time.Second
+)
+
+var hungDiskCall = cluster.Call[cluster.None, cluster.None]{Method: cluster.AnnounceHungDisk}
+
+// announceHungDisk tells all peers while this node's disk hangs, until ctx ends.
+func (m *Manager) announceHungDisk(ctx context.Context) {
+	clock.Poll(ctx, announceInterval, func() {
+		if !m.cfg.DiskHangs() {
+			return
+		}
+		m.avoid(m.cfg.Name)
+		ctx, cancel := context.WithTimeout(ctx, announceInterval)
+		defer cancel()
+		cluster.FanOut(slices.Collect(m.cfg.Peers.IDs()), func(id string) (cluster.None, error) {
+			return hungDiskCall.Ask(ctx, m.cfg.Peers, id, cluster.None{})
+		})
+	})
+}
+
+func (m *Manager) serveHungDisk(from transport.Hello, _ cluster.None) (cluster.None, error) {
+	if m.machine != nil {
+		m.avoid(from.ID)
+	}
+	return cluster.None{}, nil
+}
+
+func (m *Manager) avoid(id string) {
+	m.step(func(now bucket.Instant) { m.machine.Avoid(id, now+bucket.Instant(avoidFor)) })
+}
+
+// YieldsToOthers reports whether this node's disk hangs, and that of another member works.
+func (m *Manager) YieldsToOthers() (yields bool) {
+	if m.cfg.DiskHangs == nil || !m.cfg.DiskHangs() || m.machine == nil {
+		return false
+	}
+	m.Read(func(now bucket.Instant, machine *ownership.Machine) {
+		avoided := machine.Avoided(now)
+		yields = slices.ContainsFunc(machine.List().Members(), func(id string) bool {
+			return id != m.cfg.Name && avoided[id] == 0 && machine.Hears(now, id)
+		})
+	})
+	return yields
+}
