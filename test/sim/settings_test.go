@@ -77,6 +77,25 @@ func TestMinorityChangesNoSettings(t *testing.T) {
 	}
 }
 
+func TestOperatorRemovesMissingMajority(t *testing.T) {
+	for _, after := range []time.Duration{2 * time.Second, 2 * settingsHeal} {
+		withSettings(t, 3, func(o *settingsOracle) {
+			o.kill("n2", "n3")
+			time.Sleep(after)
+			for _, name := range []string{"n2", "n3"} {
+				if err := o.giveUp(name, "n1"); err != nil {
+					o.t.Fatal(err)
+				}
+			}
+			time.Sleep(5 * time.Second)
+			o.wantAwaited()
+			o.excuse(nil)
+			o.wantAll()
+			o.wantChanges(len(o.settings))
+		})
+	}
+}
+
 func TestLastNodeToStopIsAwaited(t *testing.T) {
 	withSettings(t, 3, func(o *settingsOracle) {
 		o.stop("n1")
