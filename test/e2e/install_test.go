@@ -44,7 +44,9 @@ func newcomer(t *testing.T) []string {
 		"GOCACHE=" + cache,
 		"GOENV=off", "GOWORK=off", "GOTOOLCHAIN=local", "GOSUMDB=off", "GOPRIVATE=", "GONOPROXY=none",
 		"GOPROXY=file://" + filepath.ToSlash(modules) + "/cache/download",
-		// Compiled packages are reused in any directory, linking is faster, and the test can delete the modules.
+		"CGO_ENABLED=0", // the user has no C compiler
+		// Compiled packages are reused in any directory and by releases, linking is faster, and the test can
+		// delete the modules.
 		"GOFLAGS=-trimpath -ldflags=-w -modcacherw",
 		"PATH=" + filepath.Join(home, "go", "bin") + string(filepath.ListSeparator) + os.Getenv("PATH"),
 	}
