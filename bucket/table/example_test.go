@@ -154,3 +154,18 @@ func ExampleTable_Protect() {
 	// the table of buckets has reached its memory bound
 	// true <nil>
 }
+
+// A removed entry stays as a tombstone, which has no text.
+func ExampleTable_AppendEntries() {
+	t, err := table.New(1, 1<<20, table.NewLimits(10), table.Lending{})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	ann := bucket.ID{Hi: 1, Lo: 2}
+	t.LoadEntries(0, []table.Entry{{ID: ann, Number: 1, Text: "{tier: pro}"}, {ID: ann, Number: 2}}, true)
+	for _, e := range t.AppendEntries(nil, 0) {
+		fmt.Printf("%d %q\n", e.Number, e.Text)
+	}
+	// Output: 2 ""
+}

@@ -269,6 +269,20 @@ func (t *Table) Entries(part int, do func(e Entry) bool) error {
 	return nil
 }
 
+// AppendEntries appends all entries of a partition, including tombstones, even if it is closed.
+func (t *Table) AppendEntries(into []Entry, part int) []Entry {
+	p := &t.parts[part]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.overrides == nil {
+		return into
+	}
+	for id, e := range p.overrides.byID {
+		into = append(into, Entry{id, e.number, e.text})
+	}
+	return into
+}
+
 // EntryOf returns the entry of a key, which may be a tombstone. ok is false if there is none. The
 // error is ErrClosed.
 func (t *Table) EntryOf(part int, id bucket.ID) (e Entry, ok bool, err error) {

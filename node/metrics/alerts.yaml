@@ -126,7 +126,7 @@ groups:
 
       - alert: DrosselSettingsMissing
         expr: drossel_settings_missing_partitions > 0
-        for: 1m
+        for: 2m
         labels: {severity: critical}
         annotations:
           summary: API keys, customers or top-ups at {{ $labels.instance }} wait for the data of {{ $labels.member }}.

@@ -145,6 +145,9 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	gauge(fenced, o.Fenced.Seconds())
 	counter(quorumRecoveries, o.Heals)
 	gauge(failingClosed, oneIf(o.Closed))
+	if len(s.MissingSettings) == 0 {
+		gauge(missingSettings, 0, "")
+	}
 	for member, partitions := range s.MissingSettings {
 		gauge(missingSettings, float64(partitions), member)
 	}

@@ -64,7 +64,7 @@ func newRemoteOverrides(t *testing.T) (*Overrides, *remoteOwner) {
 		tb, _ := table.New(1, 1<<20, e.Limits, table.Lending{})
 		return keystore.New(keystore.Config{
 			Logger: log, Clock: cl, Partitions: 1, Partition: cl.PartitionOf, Owned: tb, Copies: tb, Routes: routes,
-			Peers: owner, Mux: mux, MarkCopied: func([]transport.Entry, []transport.EntryResult) {},
+			Peers: owner, Mux: mux, Custody: knownSettings{},
 		})
 	}
 	owner.store = newStore("", &owner.mux)
@@ -135,3 +135,14 @@ func TestOverrideBeyondMaxResolutionsIsStored(t *testing.T) {
 		}
 	})
 }
+
+// knownSettings is the keystore.Custody of a healthy node without replicas.
+type knownSettings struct{}
+
+func (knownSettings) Access(int) keystore.Access      { return keystore.ReadWrite }
+func (knownSettings) InMinority() bool                { return false }
+func (knownSettings) SaveRoster()                     {}
+func (knownSettings) IsOutdated(context.Context) bool { return false }
+func (knownSettings) Reconciled()                     {}
+
+func (knownSettings) MarkCopied([]transport.Entry, []transport.EntryResult) []string { return nil }

@@ -148,7 +148,7 @@ tests:
       - {series: 'drossel_settings_missing_partitions{member="n2"}', values: _x20 7+0x20}
     promql_expr_test:
       - {eval_time: 19m, exp_samples: [], expr: *firing}
-      - {eval_time: 23m, exp_samples: [{labels: '{alertname="DrosselSettingsMissing"}', value: 1}], expr: *firing}
+      - {eval_time: 24m, exp_samples: [{labels: '{alertname="DrosselSettingsMissing"}', value: 1}], expr: *firing}
   - name: a disk fills
     interval: 1m
     input_series:

@@ -150,8 +150,15 @@ func (t *Tracker) completeAt() millis {
 // newMark returns a mark that waits for all members, except those that were lost long ago.
 func (t *Tracker) newMark(now bucket.Instant, lost ownership.Member) *mark {
 	m := &mark{since: t.completeAt(), disks: make(map[string]disk)}
-	m.await(lost.ID, min(m.since, startOf(lost.Incarnation)))
+	m.await(lost.ID, startOf(lost.Incarnation))
 	missed := withLosses(t.current.Missed, t.machine.Lost(), wallTime())
+	owners := make(map[string]uint64) // the incarnations that still own partitions
+	for part := range t.states {
+		c := t.machine.Known(part)
+		if c.Incarnation > missed[c.Owner].Incarnation {
+			owners[c.Owner] = c.Incarnation
+		}
+	}
 	members := t.machine.List().Members()
 	for _, heard := range []bool{false, true} { // silent ones first, in case the mark fills up
 		for _, node := range members {
@@ -159,9 +166,9 @@ func (t *Tracker) newMark(now bucket.Instant, lost ownership.Member) *mark {
 			switch {
 			case heard != (node == t.cfg.Name || t.machine.Hears(now, node)):
 			case wasLost && l.At >= m.since-longGone: // it may be back with an empty disk already
-				m.await(node, min(m.since, startOf(l.Incarnation)))
-			case heard || !wasLost: // it may have joined a moment ago
-				m.await(node, max(m.since, startOf(t.machine.List().Newest(node))))
+				m.await(node, startOf(l.Incarnation))
+			case heard || !wasLost || owners[node] != 0: // it may have joined a moment ago
+				m.await(node, max(m.since, startOf(owners[node]), startOf(t.machine.List().Newest(node))))
 			}
 		}
 	}
@@ -253,6 +260,11 @@ func (t *Tracker) Record() []byte {
 	leaving := t.machine.State() == ownership.Leaving && !t.inMinority && t.current.Written != 0
 	if t.inQuorum || leaving {
 		t.refresh()
+	} else if t.inMinority && t.machine.Member() { // the rest describes the last quorum
+		if _, waits := t.holdings(); len(waits) > 0 && !reflect.DeepEqual(waits, t.current.Awaited) {
+			t.current.Awaited = waits
+			t.encoded = nil
+		}
 	}
 	if t.encoded == nil {
 		t.encoded, _ = json.Marshal(t.current) // it has only strings and numbers
@@ -279,12 +291,10 @@ func (t *Tracker) refresh() {
 		next.Outdated = next.Written
 		t.cfg.OfferAll()
 	}
-	held, awaited := t.holdings()
-	// A node that is still loading keeps what it had before it restarted.
-	if len(held) > 0 || len(awaited) > 0 || !list.Has(t.cfg.Name) {
-		next.Awaited = awaited
-	}
-	if len(held) > 0 || !list.Has(t.cfg.Name) {
+	var held bitSet
+	held, next.Awaited = t.holdings()
+	// A node that has not loaded anything yet keeps the claim of its previous process.
+	if hasLeft := !list.Has(t.cfg.Name) && next.Claim.Incarnation >= t.cfg.Boot; len(held) > 0 || hasLeft {
 		next.Claim = claim{t.machine.Self().Incarnation, next.Claim.At, next.Members, held}
 	}
 	if !reflect.DeepEqual(next.Claim, t.current.Claim) {
@@ -301,26 +311,44 @@ func (t *Tracker) refresh() {
 // the disks that its other partitions wait for.
 func (t *Tracker) holdings() (held bitSet, waits map[string]wait) {
 	waits = make(map[string]wait)
+	await := func(part int, node string, since millis) {
+		w, ok := waits[node]
+		if !ok || since < w.Since {
+			w.Since = since
+		}
+		w.Partitions.add(part)
+		waits[node] = w
+	}
 	isMember := t.machine.List().Has(t.cfg.Name)
 	for part := range t.states {
-		bills := t.cfg.Replicas[part].Bills
-		switch copied := t.machine.Copy(part).Claim; {
+		var m mark
+		var marked bool
+		known := t.machine.Known(part)
+		switch {
 		case t.machine.Holds(part) || t.machine.Frozen(part):
-			bills = t.cfg.Owned[part].Bills
-		case !isMember || copied.Owner == "" || copied != t.machine.Known(part):
+			m, marked = readMark(t.cfg.Owned[part].Bills)
+		case known.Owner == "": // the cluster has restarted, and nobody has taken the partition over yet
+			m, marked = mark{interrupted: true}, true
+		case isMember && t.machine.Copy(part).Claim == known:
+			m, marked = readMark(t.cfg.Replicas[part].Bills)
+		default:
 			continue
 		}
-		m, marked := readMark(bills)
 		if !marked {
 			held.add(part)
 		}
 		for _, node := range m.nodes(awaited) {
-			w, ok := waits[node]
-			if !ok || m.disks[node].since < w.Since {
-				w.Since = m.disks[node].since
+			await(part, node, m.disks[node].since)
+		}
+		if m.interrupted && !m.scanned { // members may leave the list before their disks are read
+			for _, node := range t.past.Members {
+				await(part, node, t.past.Written)
 			}
-			w.Partitions.add(part)
-			waits[node] = w
+			for node, w := range t.past.Awaited {
+				if w.Partitions.has(part) {
+					await(part, node, w.Since)
+				}
+			}
 		}
 	}
 	return held, waits

@@ -27,12 +27,8 @@ func (l *Limits) Stash() {
 	var entries []table.Entry
 	for part := range l.cfg.Partitions {
 		before := len(entries)
-		for _, t := range []*table.Table{l.cfg.Owned, l.cfg.Copies} {
-			_ = t.Entries(part, func(e table.Entry) bool { // a closed partition has passed to another node
-				entries = append(entries, e)
-				return true
-			})
-		}
+		entries = l.cfg.Owned.AppendEntries(entries, part)
+		entries = l.cfg.Copies.AppendEntries(entries, part)
 		if len(entries) > before {
 			defer l.Offer(part)
 		}
