@@ -28,7 +28,7 @@ policies:
 
 // shortDurations stand in for those of rules and dashboards. No single factor would fit both two minutes and a week into a test.
 var shortDurations = map[string]string{
-	"2m": "2s", "3m": "2s", "5m": "3s", "10m": "3s", "15m": "3s", "30m": "6s", "1h": "4s", "6h": "5m", "1d": "7s", "2d": "12s", "7d": "5m", "1w": "7s",
+	"1m": "2s", "2m": "2s", "3m": "2s", "5m": "3s", "10m": "3s", "15m": "3s", "30m": "6s", "1h": "4s", "6h": "5m", "1d": "7s", "2d": "12s", "7d": "5m", "1w": "7s",
 }
 
 // monitoringFile returns a file of node/metrics with short durations.
