@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/doctor"
 	"github.com/drossel-dev/drossel/node"
 )
 
@@ -121,6 +122,11 @@ Exit codes: 0 found, whatever its state, 1 no such member, 2 the node did not an
 func unhealthy(members []node.MemberStatus, expect int) string {
 	if len(members) == 0 {
 		return "the node has not started yet"
+	}
+	for _, m := range members { // this says more than that the awaited member does not answer
+		if doctor.MissesSettings(m.Status) {
+			return fmt.Sprintf("%s %s", m.ID, m.Status.Waits)
+		}
 	}
 	owned := 0
 	for _, m := range members {

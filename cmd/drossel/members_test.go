@@ -39,6 +39,10 @@ func TestUnhealthyMembers(t *testing.T) {
 			"n3 does not answer", "n3 does not answer"},
 		{"waits", 3, func(a []node.MemberStatus) []node.MemberStatus { a[1].Status.Waits = "has met nobody"; return a },
 			"n2 has met nobody", "n2 has met nobody"},
+		{"missing settings", 3, func(a []node.MemberStatus) []node.MemberStatus {
+			a[0].Status, a[1].Status.Waits = nil, "is missing settings"
+			return a
+		}, "n2 is missing settings", "n2 is missing settings"},
 		{"lists differ", 3, func(a []node.MemberStatus) []node.MemberStatus { a[1].Status.Epoch = "e2"; return a },
 			"the members disagree on the member list", "the members disagree on the member list"},
 		{"not acknowledged", 3, func(a []node.MemberStatus) []node.MemberStatus { a[1].Acknowledges = false; return a },

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/drossel-dev/drossel/cmd/internal/english"
@@ -64,6 +65,11 @@ func OfCluster(examined []node.Examined) Report {
 
 const ifPersistent = "This is normal for a few seconds after a node joins or leaves. If it persists, "
 
+// MissesSettings reports whether a node waits for a disk that may have settings. s may be nil.
+func MissesSettings(s *node.Status) bool {
+	return s != nil && strings.HasPrefix(s.Waits, "is missing settings")
+}
+
 // checkRing examines membership, partition ownership and replication.
 func (f *findings) checkRing(all, answering []member) {
 	listed := 0
@@ -80,8 +86,12 @@ func (f *findings) checkRing(all, answering []member) {
 		owned += s.Partitions
 		if s.Waits != "" {
 			waiting = true
-			f.add(Problem, "ring", m.ID, "The node "+s.Waits+".",
-				"First fix the findings about ports, seeds and members. drossel members shows the progress.")
+			remedy := "First fix the findings about ports, seeds and members. drossel members shows the progress."
+			if MissesSettings(s) {
+				remedy = "Start each named node with its data directory; an empty one does not end the wait. " +
+					"Run drossel members rm only if it is lost, and then repeat the latest changes or restore a backup."
+			}
+			f.add(Problem, "ring", m.ID, "The node "+s.Waits+".", remedy)
 			continue
 		}
 		lists.add(fmt.Sprintf("list %s of %s", s.Epoch, english.Count(s.Members, "member", "members")), m.ID)
