@@ -3,11 +3,13 @@ package e2e
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -28,68 +30,6 @@ policies:
   chat: {key: [tenant], usage: true, limits: [{quota: 100/month}]}
   other: {key: [tenant], limits: [{quota: 100/month}]}
 `
-
-// A slowCluster has three nodes with disks. They wait for a silent seed before they found the cluster.
-type slowCluster struct {
-	t                              *testing.T
-	disks, policies, secret, token string
-	webhook                        string
-	seeds                          []string
-	nodes                          [3]*daemon
-}
-
-func (c *slowCluster) path(i int, names ...string) string {
-	return filepath.Join(c.disks, fmt.Sprint(i), filepath.Join(names...))
-}
-
-func (c *slowCluster) write(path, text string) {
-	c.t.Helper()
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		c.t.Fatal(err)
-	}
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		c.t.Fatal(err)
-	}
-}
-
-func (c *slowCluster) start(indexes ...int) {
-	for _, i := range indexes {
-		c.nodes[i] = launch(c.t, command{swift: true}, "--name", fmt.Sprint("n", i), "--label", c.t.Name(),
-			"--gossip", c.seeds[i], "--peer", "127.0.0.1:0", "--grpc", "127.0.0.1:0", "--http", "127.0.0.1:0",
-			"--join", strings.Join(c.seeds, ","), "--join-timeout", "3s", "--deadline", "5s", "--secret-file", c.secret,
-			"--policy", c.policies, "--data-dir", c.path(i), "--usage-interval", "1s", "--usage-retention", "90d",
-			"--webhook-url", c.webhook, "--webhook-secret-file", c.token)
-	}
-	for _, i := range indexes {
-		c.nodes[i].ready(c.t)
-	}
-	agreed(c.t, c.nodes[:]...)
-}
-
-func (c *slowCluster) run(i int, line string) result {
-	return run(c.t, append(strings.Fields(line), "--addr", c.nodes[i].http)...)
-}
-
-// inStore opens the data directory of a stopped node.
-func (c *slowCluster) inStore(i int, do func(*store.Store) error) {
-	c.t.Helper()
-	s, err := store.Open(c.path(i), nil)
-	if err == nil {
-		err = errors.Join(do(s), s.Close())
-	}
-	if err != nil {
-		c.t.Fatal(err)
-	}
-}
-
-// await repeats a command until it prints want.
-func (c *slowCluster) await(i int, line, want string) {
-	c.t.Helper()
-	waitEvery(c.t, 300*time.Millisecond, fmt.Sprintf("%q to print %q", line, want), func() bool {
-		r := c.run(i, line)
-		return strings.Contains(r.stdout+r.stderr, want)
-	})
-}
 
 // hasFile reports whether a file that matches pattern contains text.
 func hasFile(pattern, text string) bool {
@@ -116,11 +56,9 @@ func TestBackgroundJobs(t *testing.T) {
 	}}
 	server := httptest.NewServer(hook)
 	t.Cleanup(server.Close)
-	c := &slowCluster{
-		t: t, disks: t.TempDir(), policies: file(t, "limits.yaml", jobPolicies), webhook: server.URL,
-		secret: file(t, "secret", strings.Repeat("s", 32)), token: file(t, "webhook", receiver.WebhookSecret+"\n"),
-		seeds: []string{freeAddress(t), freeAddress(t), freeAddress(t), newMute(t).addr()},
-	}
+	token := file(t, "webhook", receiver.WebhookSecret+"\n")
+	c := newSlowCluster(t, jobPolicies, "--usage-interval", "1s", "--usage-retention", "90d",
+		"--webhook-url", server.URL, "--webhook-secret-file", token)
 	var aged []string
 	for i := range c.nodes {
 		aged = append(aged, c.path(i, "usage", "history", "2001-01-01.old.own"), c.path(i, "usage", "events", "usage-2001-01-01-0001.jsonl"))
@@ -145,7 +83,7 @@ func TestBackgroundJobs(t *testing.T) {
 	c.run(0, "breaker open other --for 2s").wants(t, 0)
 	c.run(1, "check chat bolt").wants(t, 0)
 	c.run(0, "customer suspend bolt").wants(t, 0)
-	c.write(c.token, receiver.WebhookSecret+"\nwhsec_"+strings.Repeat("A", 32)+"\n")
+	c.write(token, receiver.WebhookSecret+"\nwhsec_"+strings.Repeat("A", 32)+"\n")
 	c.write(c.policies, jobPolicies+"  added: {key: [tenant], limits: [{rate: 9/s}]}\n")
 
 	// Retention, copies, deliveries and retries.
@@ -154,10 +92,10 @@ func TestBackgroundJobs(t *testing.T) {
 	}
 	for i := range c.nodes {
 		waitFor(t, "a copy of the history", func() bool {
-			return hasFile(filepath.Join(c.disks, "*", "usage", "history", "*.copy"), fmt.Sprintf(`,"Node":"n%d","Version"`, i))
+			return hasFile(filepath.Join(c.disks, "*", "usage", "history", "*.copy"), fmt.Sprintf(`,"Node":"n%d","Version"`, i+1))
 		})
 		waitFor(t, "usage events", func() bool { return hasFile(c.path(i, "usage", "events", "*"), "acme") })
-		c.nodes[i].logged(t, c.token)
+		c.nodes[i].logged(t, token)
 		c.await(i, "policy list", "added")
 	}
 	waitFor(t, "a notification after a retry", func() bool { return len(hook.Events()) > 0 })
@@ -185,8 +123,8 @@ func TestBackgroundJobs(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.start(2)
-	c.run(0, report).wants(t, 1, `"complete":false`, `"node":"n2"`)
-	c.await(0, "top --json --once", "n2 ")
+	c.run(0, report).wants(t, 1, `"complete":false`, `"node":"n3"`)
+	c.await(0, "top --json --once", "n3 ")
 
 	// A crash of all nodes shows where their goroutines were, and leaves only what was written.
 	for _, d := range c.nodes {
@@ -205,7 +143,19 @@ func TestBackgroundJobs(t *testing.T) {
 	c.inStore(0, func(s *store.Store) error {
 		return s.KeepAudit("limits", []drossel.AuditRecord{{Time: longAgo}}, time.Time{}, 1000)
 	})
+	c.inStore(0, growJournal)
+	grown, _ := filepath.Glob(c.path(0, "groups-*.journal"))
+	if len(grown) == 0 {
+		t.Fatal("n1 has no journal")
+	}
 	c.start(0, 1, 2)
+	changes := 0
+	c.poll("the journals to be compacted", func() bool {
+		changes++
+		c.check(0, object{"policy": "other", "key": fmt.Sprint("new", changes)})
+		_, err := os.Stat(grown[len(grown)-1])
+		return errors.Is(err, fs.ErrNotExist)
+	})
 	for i := range c.nodes {
 		c.run(i, fmt.Sprint("check other key", i)).wants(t, 1)
 	}
@@ -218,6 +168,22 @@ func TestBackgroundJobs(t *testing.T) {
 		}
 		return err
 	})
+}
+
+// growJournal repeats the largest batch of a store until the journals are due for compaction.
+func growJournal(s *store.Store) error {
+	var largest drossel.Batch
+	err := s.Batches(func(b drossel.Batch) error {
+		if len(b.Blob) > len(largest.Blob) {
+			largest = b
+		}
+		return nil
+	})
+	repeated := slices.Repeat([]drossel.Batch{largest}, 50_000)
+	for due := false; !due && err == nil; {
+		due, err = s.KeepBatches(repeated)
+	}
+	return err
 }
 
 // jobFunctions returns the functions in node/JOBS.md that every node of a slowCluster runs.

@@ -9,16 +9,17 @@ import (
 )
 
 // TestPausedOwnerAndReplica: two of five daemons are paused until the others have taken over, some partitions
-// from nothing. When the two resume, the usage of both sides is counted once.
+// from nothing. When the two resume, the usage of both sides is counted once. A silent seed makes
+// the daemons take seconds to start.
 func TestPausedOwnerAndReplica(t *testing.T) {
 	machine.Heavy(t)
 	const keys, quota = 150, 1000
 	policies, client := file(t, "limits.yaml", strings.Replace(durablePolicies, "limits:", "consistency: direct, limits:", 1)), newWeb(t)
-	seed := freeAddress(t)
+	seed, silent := freeAddress(t), newMute(t).addr()
 	join := func(gossip string) *daemon {
 		return launch(t, command{swift: true}, "--data-dir", t.TempDir(), "--label", t.Name(), "--policy", policies,
-			"--deadline", "5s", "--join", seed, "--expect", "5", "--gossip", gossip, "--peer", "127.0.0.1:0",
-			"--grpc", "127.0.0.1:0", "--http", "127.0.0.1:0")
+			"--deadline", "5s", "--join", seed+","+silent, "--join-timeout", "3s", "--expect", "5",
+			"--gossip", gossip, "--peer", "127.0.0.1:0", "--grpc", "127.0.0.1:0", "--http", "127.0.0.1:0")
 	}
 	nodes := []*daemon{join(seed)}
 	for range 4 {

@@ -89,7 +89,7 @@ func TestLateSeed(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
 	m := newMute(t)
-	d := start(t, "--name", "early", "--join", m.addr(), "--join-timeout", "1s")
+	d := start(t, "--name", "early", "--join", m.addr(), "--join-timeout", "3s")
 	if list, _ := d.members(t); len(list) != 1 {
 		t.Fatalf("before the seed is there: %+v", list)
 	}
