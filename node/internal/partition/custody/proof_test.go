@@ -1,0 +1,106 @@
+package custody
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/drossel-dev/drossel/node/internal/partition/merge"
+	"github.com/drossel-dev/drossel/node/ownership"
+)
+
+const (
+	day     = millis(24 * 60 * 60 * 1000)
+	stopped = 100 * day // when the cluster of these tests was interrupted
+)
+
+var five = []string{"a", "b", "c", "d", "e"}
+
+// stoppedNode returns the record of a member of five that has partition 0, or not.
+func stoppedNode(node string, holds bool, changes ...func(*record)) record {
+	r := record{Node: node, Written: stopped, Created: 1, Members: five}
+	r.Claim = claim{Incarnation: 7, At: stopped, Members: five}
+	if holds {
+		r.Claim.Partitions.add(0)
+	}
+	for _, change := range changes {
+		change(&r)
+	}
+	return r
+}
+
+func TestProofsAfterRestart(t *testing.T) {
+	missedA := func(r *record) { r.Missed = map[string]loss{"a": {7, stopped - 1000}} }
+	leftFor := func(members ...string) func(*record) {
+		return func(r *record) {
+			r.Members = members
+			r.Written += millis(len(five) - len(members))
+		}
+	}
+	away := func(r *record) { r.Written -= 10 * day }
+	empty := func(node string) record { return record{Node: node, Created: stopped + 1} }
+	a, b, c, d := stoppedNode("a", true), stoppedNode("b", false), stoppedNode("c", false), stoppedNode("d", false)
+	for name, test := range map[string]struct {
+		back     []record
+		complete bool
+		read     []string // nil: all
+	}{
+		"a new cluster":                   {back: []record{empty("a"), empty("b")}, complete: true},
+		"one disk is missing":             {back: []record{a, b, c, d}, complete: true},
+		"a holder and a majority":         {back: []record{a, b, c}, complete: true},
+		"a holder without a majority":     {back: []record{a, b}},
+		"a majority without a holder":     {back: []record{b, c, d}},
+		"the holder had been lost":        {back: []record{a, b, stoppedNode("c", false, missedA)}},
+		"empty disks are no witnesses":    {back: []record{a, b, empty("c"), empty("d")}},
+		"both holders have empty disks":   {back: []record{empty("a"), b, c, d, empty("e")}},
+		"the last node to stop is absent": {back: []record{stoppedNode("a", false), stoppedNode("b", false, leftFor("e")), c, d}},
+		"an outdated disk is not needed": {
+			back:     []record{a, b, c, d, stoppedNode("e", true, away)},
+			complete: true, read: []string{"a", "b", "c", "d"},
+		},
+		"an outdated disk is needed": {
+			back:     []record{stoppedNode("a", false), b, c, d, stoppedNode("e", true, away)},
+			complete: true,
+		},
+	} {
+		e := evidence{reports: make(map[string]*report), now: stopped + 1000}
+		for _, r := range test.back {
+			e.reports[r.Node] = &report{HasDisk: true, Past: r, Current: r, Rejoined: e.now}
+		}
+		m := mark{since: stopped, interrupted: true, disks: make(map[string]disk)}
+		e.update(&m, 0)
+		read := e.sources(m, 0)
+		if test.read == nil {
+			test.read = slices.Sorted(maps.Keys(e.reports))
+		}
+		if !slices.Equal(read, test.read) {
+			t.Errorf("%s: the disks of %v are read, want %v", name, read, test.read)
+		}
+		m = e.markRead(m, read)
+		if complete := e.isComplete(m, 0, read); complete != test.complete {
+			t.Errorf("%s: complete is %t, want %t; awaited: %v", name, complete, test.complete, m.nodes(awaited))
+		}
+	}
+}
+
+func TestMarkIsStoredBesideBills(t *testing.T) {
+	bills := merge.Bills{{Debtor: "n1", Seq: 3}}
+	m := mark{since: stopped, interrupted: true, scanned: true, disks: map[string]disk{
+		"a": {awaited, 5}, "b": {read, 0}, "c": {givenUp, stopped}, "d": {volatile, 1},
+	}}
+	marked := withMark(bills, &m)
+	if got, ok := readMark(marked); !ok || !reflect.DeepEqual(got, m) {
+		t.Errorf("read %+v, want %+v", got, m)
+	}
+	if got := withMark(marked, nil); !slices.Equal(got, bills) {
+		t.Errorf("the bills are %v after the mark was removed, want %v", got, bills)
+	}
+}
+
+func TestRosterOfOlderReleaseNamesTheRemainingMembers(t *testing.T) {
+	r := recordOf(ownership.Roster{Members: []string{"a", "b"}, Left: true}, "a", 1)
+	if !slices.Equal(r.Members, []string{"b"}) || !r.isLegacy() || !r.isOutdated(stopped) {
+		t.Errorf("got %+v", r)
+	}
+}
