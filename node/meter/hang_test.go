@@ -69,6 +69,7 @@ func (s stuckSink) Send(context.Context, []Event) ([]Refusal, error) {
 func TestCloseGivesUpOnAStuckSink(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sink := make(stuckSink)
+		defer synctest.Wait() // the abandoned delivery still writes to the directory
 		defer close(sink)
 		m, err := Open(Config{Dir: t.TempDir(), Sink: sink, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
