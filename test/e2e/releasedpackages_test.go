@@ -35,7 +35,7 @@ func TestPackagesOfReleases(t *testing.T) {
 			keepsExports(t, nodeTool(t, oldNode, "node", lister+".mjs"), nodeTool(t, newNode, "node", lister+".mjs"))
 			keepsExports(t, python(source, lister+".py"), python(repo(t), lister+".py"))
 
-			program := filepath.Join(source, pythonClientDir, "tests/driver.py")
+			program := releasedPythonDriver(t, source)
 			drivers := map[string]driver{
 				"released Node.js": startDriver(t, nodeTool(t, oldNode, "node", "test/driver.js")),
 				"current Node.js":  startDriver(t, nodeTool(t, newNode, "node", "test/driver.js")),
@@ -52,6 +52,28 @@ func TestPackagesOfReleases(t *testing.T) {
 			c.runClientCases(t, drivers)
 		})
 	}
+}
+
+// releasedPythonDriver returns a copy of a release's driver. The original clears its list of errors after
+// each reply, and so may drop an error of the request that follows. The copy clears it first.
+func releasedPythonDriver(t *testing.T, source string) string {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(filepath.Join(source, pythonClientDir, "tests"))); err != nil {
+		t.Fatal(err)
+	}
+	program := filepath.Join(dir, "driver.py")
+	text, err := os.ReadFile(program)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const reply = `print(json.dumps({**result, "errors": len(driver.errors)}), flush=True)` + "\n        driver.errors.clear()"
+	const fixed = `errors = len(driver.errors); driver.errors.clear(); ` +
+		`print(json.dumps({**result, "errors": errors}), flush=True)`
+	if err := os.WriteFile(program, []byte(strings.Replace(string(text), reply, fixed, 1)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return program
 }
 
 // copyNodePackage returns a copy of the Node.js client in the directory client, with the test programs of

@@ -98,7 +98,7 @@ export interface LimitUsage {
   overage: number;
   maxOverage: number;
   renews?: string;
-  credits?: Omit<Credits, "repeated" | "warning">;
+  credits?: Omit<Credits, "repeated">;
 }
 
 export interface HistoryQuery {

@@ -87,8 +87,9 @@ async def main():
     driver = Driver({"sync": Drossel, "async": AsyncDrossel}[sys.argv[1]])
     while line := await asyncio.to_thread(sys.stdin.readline):
         result = await driver.execute(json.loads(line))
-        print(json.dumps({**result, "errors": len(driver.errors)}), flush=True)
-        driver.errors.clear()
+        errors = len(driver.errors)
+        del driver.errors[:errors]  # before the reply, after which a server thread may add more
+        print(json.dumps({**result, "errors": errors}), flush=True)
 
 
 if __name__ == "__main__":
