@@ -146,10 +146,10 @@ func TestRunFullExtendsPlain(t *testing.T) {
 }
 
 func TestRunReportsFailedStage(t *testing.T) {
-	const stages = "static,linters,race,long,e2e"
+	const stages = "static,long,race,linters,e2e"
 	for failure, stage := range map[string]string{
 		"go vet": "static", "ruff check": "linters", "./transport/peer": "race", "./test/model": "long",
-		"./bucket/lease": "race,long", "-parallel": "e2e",
+		"./bucket/lease": "long", "-cpu 1 ./test/sim": "race", "-parallel": "e2e",
 	} {
 		t.Run(failure, func(t *testing.T) {
 			t.Parallel()

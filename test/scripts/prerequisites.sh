@@ -3,7 +3,7 @@
 
 node_client=transport/clients/node
 export DROSSEL_TEST_PYTHON_ENV=${DROSSEL_TEST_PYTHON_ENV:-$PWD/transport/clients/python/.venv}
-installer='' # its process ID, until it has been awaited
+installer='' # the process ID of the installation, until it has been awaited
 
 needs_prerequisites() { $full && ! contains "static lint vulnerabilities fuzz" "$1"; }
 
@@ -20,6 +20,7 @@ start_installing() {
 	PATH=$PATH:$temp/conda/bin:$temp/envoy/envoy/_bin
 	{
 		install_programs
+		touch "$temp/programs-installed"
 		fetch_from_conda
 		install_python_env
 		fetch_envoy
@@ -30,6 +31,8 @@ start_installing() {
 
 # await_prerequisites waits for the installation if $stage needs it. If it has failed, the run ends.
 await_prerequisites() {
+	# These need only the programs from Debian, which are installed first.
+	if contains "unit long race" "$stage" && [ -e "$temp/programs-installed" ]; then return 0; fi
 	if [ -n "$installer" ] && needs_prerequisites "$stage"; then
 		step "prerequisites"
 		if ! wait "$installer"; then

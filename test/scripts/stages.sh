@@ -92,23 +92,26 @@ concurrent='^[[:space:]]*go [a-zA-Z]|\.Go\(|"(sync|sync/atomic|testing/synctest|
 # asks_for_mode matches tests that depend on the mode.
 asks_for_mode='machine\.(Full|All|Few|Some|Heavy|Exhaustive)\(|mutate\.Run\('
 
+# race_mode prints the mode of the tests with the race detector. Only --all runs long ones.
+race_mode() { if [ "$mode" = --all ]; then echo full; fi; }
+
+background_race() { echo "$(race_mode) -race -cpu 1 ./test/sim"; }
+
 stage_race() {
 	relax_gc
 	step "the tests of concurrent code, with the race detector"
 	has_race_detector || missing_prerequisite "the race detector: install a C compiler (Debian: gcc)"
-	[ "$mode" != --all ] || export DROSSEL_TEST_MODE=full
-	defer_tests -race -cpu 1 -timeout 3h ./test/sim
+	export DROSSEL_TEST_MODE
+	DROSSEL_TEST_MODE=$(race_mode)
 	race -timeout 1h -- $(packages_with Test | except ./test/e2e ./test/sim $sequential | with_text "$concurrent" '*.go')
 }
+
+background_long() { printf "${mode#--} %s\n" $deferrable; }
 
 stage_long() {
 	relax_gc
 	enable_long_tests
 	step "long tests, and more seeds"
-	local package
-	for package in $deferrable; do
-		defer_tests -timeout 3h "$package"
-	done
 	tests -timeout 1h $(directories ./... | except ./test/e2e $deferrable | with_text "$asks_for_mode" '*_test.go')
 }
 

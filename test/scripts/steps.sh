@@ -58,27 +58,27 @@ has_race_detector() {
 # enable_long_tests makes the rest of the stage run the long tests of the mode. See machine.Full.
 enable_long_tests() { export DROSSEL_TEST_MODE=${mode#--}; }
 
-# defer_tests leaves a go test for the background, where it runs at a low priority while later stages wait for processes.
-# It suits tests that never wait for a real clock.
-defer_tests() { echo "DROSSEL_TEST_MODE=${DROSSEL_TEST_MODE:-} go test -vet=off $*" >>"$temp/deferred"; }
-
-# start_deferred starts the deferred tests, once the stages that defer them are over.
-deferred='' # the process group that runs them, until it has been awaited
-start_deferred() {
-	[ -s "$temp/deferred" ] && [ -z "$deferred" ] || return 0
+# start_background starts the tests that the function background_$stage prints, if there is one. Each line has a mode and the
+# arguments of go test. They never wait for a real clock, so they run at a low priority, while other tests wait.
+background='' # STAGE:PROCESS-GROUP of each that has not been awaited
+start_background() {
+	declare -F "background_$stage" >/dev/null || return 0
+	"background_$stage" | sed -E 's/^([a-z]*) /DROSSEL_TEST_MODE=\1 go test -vet=off -timeout 3h /' >"$temp/$stage.tests"
 	set -m
-	GOGC=400 nice -n 19 xargs -P 2 -L 1 env <"$temp/deferred" >"$temp/deferred.log" 2>&1 &
-	deferred=$!
+	GOGC=400 nice -n 19 xargs -P 2 -L 1 env <"$temp/$stage.tests" >"$temp/$stage.log" 2>&1 &
+	background="$background $stage:$!"
 	set +m
 }
 
-await_deferred() {
-	start_deferred
-	[ -n "$deferred" ] || return 0
-	printf '\n== the tests that ran in the background (after %d s)\n' "$SECONDS"
-	wait "$deferred" || printf '%s: a test in the background\n' race long >>"$temp/failed"
-	deferred=''
-	tee -a "$temp/log" <"$temp/deferred.log"
+await_background() {
+	local job
+	for job in $background; do
+		stage=${job%:*}
+		step "the tests that ran in the background"
+		wait "${job#*:}" || record_failure
+		background=${background#" $job"}
+		tee -a "$temp/log" <"$temp/$stage.log"
+	done
 }
 
 # relax_gc speeds up compilers and simulations, which spend much of their time collecting garbage.
@@ -116,9 +116,9 @@ with_text() {
 
 # summary prints what failed and what was skipped, and exits.
 summary() {
-	local status=$?
+	local status=$? job
 	trap - EXIT
-	[ -z "$deferred" ] || kill -- "-$deferred" 2>/dev/null || true
+	for job in $background; do kill -- "-${job#*:}" 2>/dev/null || true; done
 	if [ -s "$temp/skips" ]; then
 		printf '\nSkipped because of missing prerequisites:\n'
 		cut -f 2 "$temp/skips" | sort | uniq -c | sed -E 's/^ *([0-9]+) /  \1 × /'
@@ -129,7 +129,7 @@ summary() {
 		printf '== failed after %d s:\n' "$SECONDS"
 		uniq "$temp/failed" | sed 's/^/  /'
 		[ "$mode" = --quick ] ||
-			echo "To repeat: $invocation --seed $seed --stage $(cut -d : -f 1 "$temp/failed" | uniq | paste -sd , -)"
+			echo "To repeat: $invocation --seed $seed --stage $(cut -d : -f 1 "$temp/failed" | awk '!seen[$0]++' | paste -sd , -)"
 		[ "$status" != 0 ] || status=1
 	fi
 	if ! $finished; then

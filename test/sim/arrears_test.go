@@ -10,6 +10,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const arrearsYAML = quotasYAML + `
@@ -114,6 +115,7 @@ func (l *latecomers) wantCharged() {
 
 // TestFullTablesAreEnlarged restarts nodes with larger tables, while usage waits for room at all of them.
 func TestFullTablesAreEnlarged(t *testing.T) {
+	machine.Heavy(t)
 	names := fiveNodes[:3]
 	for name, restart := range map[string]func(*latecomers){
 		"one by one": func(l *latecomers) {

@@ -65,6 +65,7 @@ func chargeBackupKeys(t *testing.T, f *fleet, round int64) {
 }
 
 func TestBackupWhileMembersChange(t *testing.T) {
+	machine.Heavy(t)
 	for event, tt := range map[string]struct {
 		change   func(f *fleet)
 		restored int

@@ -255,6 +255,7 @@ func TestStatusWarnsOfCapacity(t *testing.T) {
 
 // TestLeaveOutlastsItsTimeout checks that only a leave without progress times out.
 func TestLeaveOutlastsItsTimeout(t *testing.T) {
+	machine.Heavy(t)
 	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		const timeout = 2 * time.Second

@@ -40,6 +40,7 @@ func (f *fleet) secondSide(lasts time.Duration) {
 // TestLongPartition partitions nodes under load until both sides continue on their own. They must become one
 // cluster again, within the guarantees.
 func TestLongPartition(t *testing.T) {
+	machine.Heavy(t)
 	machine.SkipRace(t)
 	for seed := range fleetSeeds(t) {
 		synctest.Test(t, func(t *testing.T) {

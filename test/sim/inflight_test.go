@@ -13,6 +13,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/booking"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // callers are programs with a node in them, whose requests go by limits in flight.
@@ -179,6 +180,7 @@ func (s *callers) free(k *calledKey, most int64) (free int64) {
 
 // TestInFlight: nodes come, go, die and lose each other, and there are never more requests at once than the limit says. Afterwards all places are free.
 func TestInFlight(t *testing.T) {
+	machine.Heavy(t)
 	for seed := range fleetSeeds(t) {
 		synctest.Test(t, func(t *testing.T) {
 			var keys []*calledKey

@@ -25,6 +25,7 @@ type underWay struct {
 // check at most its cost, at the node that crashed and at the one asked instead. Nothing leaks where one comes
 // and one goes in peace.
 func TestHoldsLeakLittle(t *testing.T) {
+	machine.Heavy(t)
 	disturbed, leaked := 0, int64(0)
 	for seed := uint64(1); seed <= uint64(machine.Some(t, 2, 1, 10)); seed++ {
 		synctest.Test(t, func(t *testing.T) {

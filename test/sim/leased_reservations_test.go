@@ -46,6 +46,7 @@ func (s *reserver) burned() (tokens int64) {
 // TestLeasedReservationsAreExact: leases pay for reservations while partitions move, nodes leave and join, and connections are cut, and in the end each bucket lacks
 // what was used, to the token.
 func TestLeasedReservationsAreExact(t *testing.T) {
+	machine.Heavy(t)
 	for seed := range fleetSeeds(t) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newLeasedReserver(t, seed, 3)

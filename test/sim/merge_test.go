@@ -319,6 +319,7 @@ func TestMergeCountsRepeatsOnce(t *testing.T) {
 // TestIncompletePartitionsFailClosed: where owner and replica are both missing, limits with
 // on_unreachable: deny admit nothing, at any node, until one of three things happens.
 func TestIncompletePartitionsFailClosed(t *testing.T) {
+	machine.Heavy(t)
 	for until, end := range map[string]func(l *lives){
 		"the state arrives": func(l *lives) { l.start("n4") },
 		"Heal has passed":   func(l *lives) { time.Sleep(quotaHeal) },

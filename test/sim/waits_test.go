@@ -8,11 +8,13 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/lease"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestNewRequesterIsServedAtOnce checks that a node gets its first token at once, although nine others hold
 // leases on the key and ask for three times its rate.
 func TestNewRequesterIsServedAtOnce(t *testing.T) {
+	machine.Heavy(t)
 	for _, roundTrip := range []time.Duration{2 * ms, 20 * ms} {
 		t.Run(fmt.Sprint("RTT ", roundTrip), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -220,6 +220,7 @@ func TestZoneReturnsAfterHeal(t *testing.T) {
 // TestZonesOnDisk: all nodes crash, and two stay away. If these are one zone, the other disks have every
 // count. Otherwise the keys that only these two have fail closed. It is the former zones that matter.
 func TestZonesOnDisk(t *testing.T) {
+	machine.Heavy(t)
 	machine.SkipRace(t)
 	for _, c := range []struct {
 		back     []string
