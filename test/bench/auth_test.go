@@ -3,10 +3,13 @@ package bench
 import (
 	"bufio"
 	"bytes"
+	"cmp"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"os"
+	"strconv"
 	"testing"
 	"time"
 
@@ -52,11 +55,20 @@ func dialAuth(tb testing.TB, addr string, connections int, header string) func(r
 		conn := <-free
 		defer func() { free <- conn }()
 		_, err := conn.Write([]byte(request))
-		admitted, limited := false, false
+		admitted, denied, limited := false, false, false
+		length := 0
 		for line := []byte(nil); err == nil && string(line) != "\r\n"; {
 			line, err = conn.answers.ReadSlice('\n')
 			admitted = admitted || bytes.HasPrefix(line, []byte("HTTP/1.1 200"))
 			limited = limited || bytes.HasPrefix(line, want)
+			denied = denied || bytes.HasPrefix(line, []byte("HTTP/1.1 429"))
+			if value, ok := bytes.CutPrefix(line, []byte("Content-Length: ")); ok && denied {
+				length, err = strconv.Atoi(string(bytes.TrimSpace(value)))
+			}
+		}
+		if err == nil && denied {
+			_, err = conn.answers.Discard(length)
+			return cmp.Or(err, errOverLimit)
 		}
 		if err == nil && (!admitted || !limited) {
 			err = fmt.Errorf("%s: admitted %v, with rate limit headers %v", addr, admitted, limited)
@@ -64,6 +76,8 @@ func dialAuth(tb testing.TB, addr string, connections int, header string) func(r
 		return err
 	}
 }
+
+var errOverLimit = errors.New("a request was denied with 429")
 
 // BenchmarkAuth compares the CPU time that a daemon uses for a request to /v1/auth with that of a bare
 // net/http handler.

@@ -8,8 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -85,28 +83,6 @@ func start(tb testing.TB, program string, env []string, args ...string) daemon {
 		}
 	})
 	return daemon{cmd.Process.Pid}
-}
-
-// cpu returns the CPU time that the process has used, in ticks of 10 ms.
-func (d daemon) cpu() (time.Duration, error) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", d.pid))
-	if err != nil {
-		return 0, err
-	}
-	_, rest, _ := strings.Cut(string(text), ") ") // after the name, which may hold anything
-	fields := strings.Fields(rest)
-	if len(fields) < 13 {
-		return 0, fmt.Errorf("/proc/%d/stat has %d fields", d.pid, len(fields))
-	}
-	var ticks int64
-	for _, f := range fields[11:13] { // proc(5): utime and stime
-		n, err := strconv.ParseInt(f, 10, 64)
-		if err != nil {
-			return 0, err
-		}
-		ticks += n
-	}
-	return time.Duration(ticks) * 10 * time.Millisecond, nil
 }
 
 // freeAddrs returns addresses of loopback at which nobody listens now, each of another port.

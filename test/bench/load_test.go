@@ -29,6 +29,7 @@ const sampled = 8
 type served struct {
 	checks    int
 	took, cpu time.Duration
+	idle      float64         // the cores that the system uses without requests, if known
 	latencies []time.Duration // of every sampled-th check of a caller
 }
 

@@ -20,6 +20,7 @@ var otherBuilds = flag.String("builds", "", "other builds of this test binary, a
 const (
 	paidCustomers      = 10_000
 	callersPerInstance = 22
+	paidPace           = nodes * callersPerInstance * time.Second / 2000
 	paidSlice          = 2 * time.Second
 	// paidPause follows each slice, so that replication and disk writes do not slow the next system.
 	paidPause = 600 * time.Millisecond
@@ -28,10 +29,11 @@ const (
 // paidLoads are the loads under which the systems are compared.
 var paidLoads = []struct {
 	name, label string
-	every       time.Duration
+	Load
 }{
-	{"paced", "2,000 a second", nodes * callersPerInstance * time.Second / 2000},
-	{"saturated", "saturated", 0},
+	{"paced", "2,000 a second", Load{Every: paidPace}},
+	{"saturated", "saturated", Load{}},
+	{"skewed", "2,000 a second, skewed", Load{Every: paidPace, Skewed: true}}, // last, because it exhausts some keys
 }
 
 // A paidSystem is a cluster, with a way to put load on each of its instances.
@@ -44,9 +46,9 @@ type paidSystem struct {
 // tiers, rates by address and by user, and a metered monthly quota. One operation is a round.
 func BenchmarkPaidAPI(b *testing.B) {
 	b.Run("embedded", func(b *testing.B) {
-		redis := startRedisServices(b, paidCustomers)
+		redis, durable := startRedisServices(b, paidCustomers), startDurableRedisServices(b, paidCustomers)
 		drossel := startEmbeddedServices(b, thisProgram(b), paidCustomers)
-		systems := []paidSystem{calledInProcess(b, drossel), calledInProcess(b, redis)}
+		systems := []paidSystem{calledInProcess(b, drossel), calledInProcess(b, redis), calledInProcess(b, durable)}
 		for _, program := range filepath.SplitList(*otherBuilds) {
 			other := startEmbeddedServices(b, program, paidCustomers)
 			other.name = filepath.Base(program)
@@ -55,20 +57,20 @@ func BenchmarkPaidAPI(b *testing.B) {
 		for _, load := range paidLoads {
 			b.Run(load.name, func(b *testing.B) {
 				drossel.profile(b, load.name)
-				comparePaid(b, "a paid API, embedded, "+load.label, systems, load.every)
+				comparePaid(b, "a paid API, embedded, "+load.label, systems, load.Load)
 			})
 		}
 	})
 	b.Run("auth", func(b *testing.B) {
-		redis := startRedisServices(b, paidCustomers)
+		redis, durable := startRedisServices(b, paidCustomers), startDurableRedisServices(b, paidCustomers)
 		drossel := startPaidDaemons(b, build(b, "../..", "./cmd/drossel"))
-		systems := []paidSystem{calledByGateway(b, drossel), calledByGateway(b, &redis.cluster)}
+		systems := []paidSystem{calledByGateway(b, drossel), calledByGateway(b, &redis.cluster), calledByGateway(b, &durable.cluster)}
 		if *before != "" {
 			systems = append(systems, calledByGateway(b, startPaidDaemons(b, *before)))
-			systems[2].name = "before"
+			systems[3].name = "before"
 		}
 		for _, load := range paidLoads {
-			b.Run(load.name, func(b *testing.B) { comparePaid(b, "a paid API, `/v1/auth`, "+load.label, systems, load.every) })
+			b.Run(load.name, func(b *testing.B) { comparePaid(b, "a paid API, `/v1/auth`, "+load.label, systems, load.Load) })
 		}
 	})
 }
@@ -124,12 +126,12 @@ func (s *services) profile(b *testing.B, name string) {
 }
 
 // serve loads all instances for one slice.
-func (s paidSystem) serve(b *testing.B, every time.Duration) (sum served) {
+func (s paidSystem) serve(b *testing.B, load Load) (sum served) {
 	seed := machine.Rand(b, streams.Add(1)).Uint64()
 	var results [nodes]LoadResult
 	begun := time.Now()
 	err := inParallel(nodes, func(i int) (err error) {
-		results[i], err = s.run(i, Load{every, seed + uint64(i)})
+		results[i], err = s.run(i, Load{load.Every, seed + uint64(i), load.Skewed})
 		return err
 	})
 	if err != nil {
@@ -142,21 +144,23 @@ func (s paidSystem) serve(b *testing.B, every time.Duration) (sum served) {
 	return sum
 }
 
-// comparePaid measures the systems, and adds rows that compare the first with the second.
-func comparePaid(b *testing.B, work string, systems []paidSystem, every time.Duration) {
+// comparePaid measures the systems, and adds rows that compare the first with the next two.
+func comparePaid(b *testing.B, work string, systems []paidSystem, load Load) {
 	var turns []turn
 	for _, s := range systems {
-		turns = append(turns, turn{s.cpu, func() served { return s.serve(b, every) }})
+		turns = append(turns, turn{s.cpu, func() served { return s.serve(b, load) }})
 	}
 	all := takeTurns(b, turns, paidPause)
 	for i, s := range systems {
 		all[i].total().report(b, s.name+"-")
+		b.ReportMetric(all[i][0].idle*1e3, s.name+"-idle-ms/s")
 	}
 	const other = "Redis with Lua"
 	ours, theirs := all[0], all[1]
 	b.ReportMetric(1/recordCPU(work+": CPU for a request", other, ours, theirs), "cpu-drossel/redis")
 	record("its p50", other, " ms", false, ours.latencies(0.5), theirs.latencies(0.5))
 	record("its p99", other, " ms", false, ours.latencies(0.99), theirs.latencies(0.99))
+	recordCPU("its CPU", "Redis with TLS, a replica and an append-only file", ours, all[2])
 }
 
 // TestPaidAPILimits checks that both systems authenticate requests and enforce the same rates.

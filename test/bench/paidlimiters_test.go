@@ -2,6 +2,8 @@ package bench
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	_ "embed"
 	"errors"
 	"fmt"
@@ -107,9 +109,14 @@ type scriptLimiter struct {
 }
 
 func newScriptLimiter(cfg serviceConfig) (paidLimiter, error) {
+	var secure *tls.Config
+	if cfg.RedisCA != "" {
+		secure = &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost"}
+		secure.RootCAs.AppendCertsFromPEM([]byte(cfg.RedisCA))
+	}
 	// With one connection the most commands share a write, which is cheapest for Redis.
 	client, err := rueidis.NewClient(rueidis.ClientOption{
-		InitAddress: []string{cfg.Redis}, PipelineMultiplex: -1, DisableCache: true,
+		InitAddress: []string{cfg.Redis}, PipelineMultiplex: -1, DisableCache: true, TLSConfig: secure,
 	})
 	return scriptLimiter{client, rueidis.NewLuaScript(paidScript)}, err
 }

@@ -10,6 +10,7 @@ import (
 	"net/rpc"
 	"os"
 	"runtime/pprof"
+	"runtime/trace"
 	"strconv"
 	"strings"
 	"time"
@@ -22,8 +23,9 @@ const serviceVariable = "DROSSEL_BENCH_SERVICE"
 
 // A serviceConfig configures one instance. It embeds a node unless Redis is set.
 type serviceConfig struct {
-	HTTP  string
-	Redis string
+	HTTP    string
+	Redis   string
+	RedisCA string // in PEM, if Redis uses TLS
 
 	Name, Gossip, Dir string
 	Join              []string
@@ -33,9 +35,9 @@ type serviceConfig struct {
 // A Service answers /v1/auth, and calls its own limiter when the benchmark asks it to. Its exported
 // methods are called through net/rpc.
 type Service struct {
-	limiter   paidLimiter
-	customers []string // "KEY ADDRESS"
-	profile   *os.File
+	limiter        paidLimiter
+	customers      []string // "KEY ADDRESS"
+	profile, trace *os.File
 }
 
 func serveService(settings string) error {
@@ -85,6 +87,9 @@ func (s *Service) serveAuth(w http.ResponseWriter, r *http.Request) {
 func (s *Service) check(customer string) error {
 	apiKey, address, _ := strings.Cut(customer, " ")
 	v, err := s.limiter.decide(context.Background(), apiKey, address)
+	if v.status == http.StatusTooManyRequests {
+		return errOverLimit
+	}
 	if err == nil && (v.status != http.StatusOK || v.limit == 0) {
 		err = fmt.Errorf("customer %s: %+v, want it admitted under a limit", customer, v)
 	}
@@ -104,8 +109,9 @@ func (s *Service) WarmUp(struct{}, *struct{}) error { return checkEach(s.check, 
 
 // A Load is the work of one instance's callers in one slice.
 type Load struct {
-	Every time.Duration // see contender.every
-	Seed  uint64
+	Every  time.Duration // see contender.every
+	Seed   uint64
+	Skewed bool // see skew
 }
 
 // A LoadResult is what the callers of a Load got.
@@ -121,25 +127,32 @@ func (s *Service) Run(l Load, result *LoadResult) (err error) {
 }
 
 func (l Load) run(check func(string) error, keys []string) (LoadResult, error) {
+	if l.Skewed {
+		check = skew(check, keys, l.Seed)
+	}
 	c := contender{check: check, every: l.Every}
 	s, err := c.run(callersPerInstance, keys, paidSlice, rand.New(rand.NewPCG(l.Seed, 0)))
 	return LoadResult{s.checks, s.latencies}, err
 }
 
-// StartProfile starts a CPU profile in PREFIX.cpu.
+// StartProfile starts a CPU profile in PREFIX.cpu, and a runtime trace in PREFIX.trace.
 func (s *Service) StartProfile(prefix string, _ *struct{}) (err error) {
 	if s.profile, err = os.Create(prefix + ".cpu"); err != nil {
 		return err
 	}
-	return pprof.StartCPUProfile(s.profile)
+	if s.trace, err = os.Create(prefix + ".trace"); err != nil {
+		return err
+	}
+	return errors.Join(pprof.StartCPUProfile(s.profile), trace.Start(s.trace))
 }
 
-// StopProfile ends the CPU profile, and writes all allocations so far to PREFIX.allocs.
+// StopProfile ends both, and writes all allocations so far to PREFIX.allocs.
 func (s *Service) StopProfile(prefix string, _ *struct{}) error {
+	trace.Stop()
 	pprof.StopCPUProfile()
 	allocs, err := os.Create(prefix + ".allocs")
 	if err != nil {
 		return err
 	}
-	return errors.Join(pprof.Lookup("allocs").WriteTo(allocs, 0), allocs.Close(), s.profile.Close())
+	return errors.Join(pprof.Lookup("allocs").WriteTo(allocs, 0), allocs.Close(), s.profile.Close(), s.trace.Close())
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/rpc"
@@ -17,6 +18,8 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/authority"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // stallTimeout is the deadline of checks, and the failure timeout of nodes. It makes a busy machine
@@ -73,6 +76,47 @@ func startRedisServices(tb testing.TB, customers int) *services {
 	}
 	s := startServices(tb, thisProgram(tb), "redis", configs, customers)
 	s.daemons = append(s.daemons, server)
+	return s
+}
+
+// startDurableRedisServices is startRedisServices with what Drossel's nodes have too: TLS, a replica, and
+// an append-only file.
+func startDurableRedisServices(tb testing.TB, customers int) *services {
+	ca, dir := authority.New(tb, "redis"), tb.TempDir()
+	certificate, key := ca.Issue(tb, time.Now().Add(24*time.Hour))
+	common := []string{"--bind", "127.0.0.1", "--port", "0", "--save", "", "--appendonly", "yes",
+		"--tls-auth-clients", "no", "--tls-replication", "yes", "--repl-diskless-sync-delay", "0"}
+	for name, text := range map[string][]byte{"cert": certificate, "key": key, "ca-cert": ca.PEM} {
+		if err := os.WriteFile(filepath.Join(dir, name), text, 0o600); err != nil {
+			tb.Fatal(err)
+		}
+		common = append(common, "--tls-"+name+"-file", filepath.Join(dir, name))
+	}
+	addrs := freeAddrs(tb, 2+nodes)
+	var servers []daemon
+	for _, addr := range addrs[:2] {
+		host, port, _ := net.SplitHostPort(addr)
+		args := append(slices.Clip(common), "--tls-port", port, "--dir", tb.TempDir())
+		servers = append(servers, start(tb, machine.Program(tb, "redis-server"), nil, args...))
+		common = append(common, "--replicaof", host, port)
+	}
+	cfg := serviceConfig{Redis: addrs[0], RedisCA: string(ca.PEM)}
+	waitFor(tb, "the replica to be online", func() bool {
+		limiter, err := newScriptLimiter(cfg)
+		if err != nil {
+			return false
+		}
+		client := limiter.(scriptLimiter).client
+		defer client.Close()
+		info, _ := client.Do(tb.Context(), client.B().Info().Section("replication").Build()).ToString()
+		return strings.Contains(info, "state=online")
+	})
+	var configs []serviceConfig
+	for _, cfg.HTTP = range addrs[2:] {
+		configs = append(configs, cfg)
+	}
+	s := startServices(tb, thisProgram(tb), "durable", configs, customers)
+	s.daemons = append(s.daemons, servers...)
 	return s
 }
 

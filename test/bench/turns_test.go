@@ -16,9 +16,13 @@ type turn struct {
 type rounds []served
 
 // takeTurns lets the systems serve one after the other, with a pause after each. A system is charged
-// all CPU time from the start of its turn to the start of its next, so deferred work is included.
+// all CPU time from the start of its turn to the start of its next, so deferred work is included. What
+// it needs to idle outside of its turn is deducted.
 func takeTurns(b *testing.B, turns []turn, pause time.Duration) []rounds {
 	all := make([]rounds, len(turns))
+	runIdle(b, pause)
+	idle := idleCPU(b, turns)
+	chargedAt := make([]time.Time, len(turns))
 	charged := make([]time.Duration, len(turns))
 	charge := func(i int) {
 		used, err := turns[i].cpu()
@@ -26,11 +30,14 @@ func takeTurns(b *testing.B, turns []turn, pause time.Duration) []rounds {
 			b.Fatal(err)
 		}
 		if n := len(all[i]); n > 0 {
-			all[i][n-1].cpu = used - charged[i]
+			last := &all[i][n-1]
+			waited := time.Since(chargedAt[i]) - last.took
+			last.idle = idle[i]
+			last.cpu = used - charged[i] - time.Duration(idle[i]*float64(waited))
 		}
 		charged[i] = used
+		chargedAt[i] = time.Now()
 	}
-	runIdle(b, pause)
 	for b.Loop() {
 		for i := range turns {
 			charge(i)
@@ -43,6 +50,33 @@ func takeTurns(b *testing.B, turns []turn, pause time.Duration) []rounds {
 	}
 	b.ReportMetric(0, "ns/op") // the length of a round is fixed
 	return all
+}
+
+// idleCPU returns the cores that each system uses without requests: the median of three seconds.
+func idleCPU(b *testing.B, turns []turn) []float64 {
+	read := func() (seconds []float64) {
+		for _, t := range turns {
+			used, err := t.cpu()
+			if err != nil {
+				b.Fatal(err)
+			}
+			seconds = append(seconds, used.Seconds())
+		}
+		return seconds
+	}
+	samples := make([][]float64, len(turns))
+	for range 3 {
+		before, begun := read(), time.Now()
+		runIdle(b, time.Second)
+		for i, after := range read() {
+			samples[i] = append(samples[i], (after-before[i])/time.Since(begun).Seconds())
+		}
+	}
+	cores := make([]float64, len(turns))
+	for i := range cores {
+		cores[i] = median(samples[i])
+	}
+	return cores
 }
 
 func (r rounds) total() *served {
