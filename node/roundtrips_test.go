@@ -108,6 +108,9 @@ func forEachEntryPoint(t *testing.T, test func(p *paidAPI, ask func(via int, req
 
 func TestKnownCustomerTakesOneRoundTrip(t *testing.T) {
 	forEachEntryPoint(t, func(p *paidAPI, ask func(int, policy.Request) policy.Decision) {
+		for i := range paidCustomers { // a booking first recalls the allowances of the checks in the setup
+			ask(i, paidRequest(i))
+		}
 		begun := time.Now()
 		for i := range 3 * paidCustomers {
 			if d := ask(i, paidRequest(i/3)); !d.Allowed || d.Degraded {

@@ -25,6 +25,7 @@ const (
 	looks          feature = "looks"
 	batches        feature = "batches"
 	leases         feature = "leases"     // the default consistency, and load in a cluster
+	allowances     feature = "allowances" // the same with a load that is too slow for leases
 	thresholds     feature = "thresholds" // see sequence.Notify
 
 	bans   feature = "bans"   // block_for, and changes of it
@@ -99,7 +100,8 @@ var allFeatures = []feature{
 
 // requires lists the features that come with a feature.
 var requires = map[feature][]feature{
-	reusedIDs: {requestIDs}, refundIDs: {refunds}, idFlood: {requestIDs},
+	allowances: {leases},
+	reusedIDs:  {requestIDs}, refundIDs: {refunds}, idFlood: {requestIDs},
 	extensions: {reservations}, abandoning: {reservations, passingTime}, slots: {reservations},
 	attempts: {reservations, bans}, linking: {severalKeys}, repricing: {weights}, rebilling: {billing},
 	addLimits: {severalLimits}, removeLimits: {severalLimits}, reorderLimits: {severalLimits},

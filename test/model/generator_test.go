@@ -126,7 +126,8 @@ func (g *generator) operations() (all []func() step) {
 	add(on[looks], 3, func() step { return look(g.call()) })
 	add(on[reports], 3, func() step { return report(g.call()) })
 	add(on[batches], 2, g.batch)
-	add(g.hasLeases(), 1, func() step {
+	add(on[allowances], 3, func() step { return steady(g.user(), pick(g, 150, 200)) })
+	add(g.hasLeases() && !on[allowances], 1, func() step {
 		return load{g.user(), pick(g, 60, 200), pick(g, time.Millisecond, 3*time.Millisecond)}
 	})
 	add(on[passingTime], 4, g.pass)

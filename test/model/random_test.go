@@ -37,6 +37,7 @@ func TestRandomSequences(t *testing.T) {
 		{"node", onNode, nil, 250},
 		{"cluster", onCluster, nil, 60},
 		{"leases", onCluster, []feature{leases, buckets, largeLimits}, 12},
+		{"allowances", onCluster, []feature{allowances, largeLimits}, 20},
 		{"failures", onSingle, []feature{attempts, invalidKeys}, 60},
 		{"memory", onMemory, nil, 120},
 		{"redis", onRedis, nil, 60},
@@ -54,7 +55,7 @@ func TestRandomSequences(t *testing.T) {
 				t.Logf("exploring with -model.seed=%d", first)
 			}
 			leased := compareSequences(t, run.target, forced, first, count)
-			if run.name == "leases" && count == run.count && leased == 0 && !t.Failed() {
+			if (run.name == "leases" || run.name == "allowances") && count == run.count && leased == 0 && !t.Failed() {
 				t.Error("no check was decided by a lease")
 			}
 		})

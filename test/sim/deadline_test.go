@@ -20,6 +20,7 @@ import (
 func withDefaultDeadline(t *testing.T, test func(t *testing.T, f *fleet)) {
 	synctest.Test(t, func(t *testing.T) {
 		g := &fleetGroup{policy: "p", key: "one", limits: []bucket.Limit{{Count: 1000, Per: time.Second, Burst: 1000}}}
+		g.consistency = policy.Direct // so that every check waits for its owner
 		f := newFleet(t, 1, []*fleetGroup{g}, func(c *node.Config) { c.Deadline = 0 })
 		for _, name := range []string{"a", "b", "c"} {
 			f.start(name)

@@ -13,4 +13,6 @@ const (
 	ProtectKey transport.Method = 90
 	// AnnounceHungDisk reports that the sender's disk does not answer.
 	AnnounceHungDisk transport.Method = 91
+	// ReportAllowances reports the tokens that the sender has admitted from allowances, and renews them.
+	ReportAllowances transport.Method = 92
 )

@@ -15,6 +15,7 @@ type attempt struct {
 	// pending has the answers that stage 1 has left pending, by request. Entries may be nil.
 	pending []*identity.Pending
 	gate    gate
+	isGroup bool // each of several requests needs the answers of its own legs
 }
 
 // newAttempt returns the attempt of one request. p may be nil.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/drossel-dev/drossel/node/internal/base/arrears"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/engine/allowance"
 	"github.com/drossel-dev/drossel/node/internal/engine/debts"
 	"github.com/drossel-dev/drossel/node/internal/engine/owner"
 	"github.com/drossel-dev/drossel/node/internal/engine/reservations"
@@ -15,11 +16,12 @@ import (
 // Backlogs applies the rules of package arrears to all usage that waits at this node. It stops
 // admitting before a backlog is full, and delivers the backlogs before the node stops.
 type Backlogs struct {
-	cl      *cluster.Cluster
-	owner   *owner.Owner
-	debts   *debts.Ledger
-	outbox  *reservations.Outbox
-	central *strictstore.Central
+	cl         *cluster.Cluster
+	owner      *owner.Owner
+	debts      *debts.Ledger
+	outbox     *reservations.Outbox
+	central    *strictstore.Central
+	allowances *allowance.Holder
 }
 
 // sizeFor returns the size of the backlog that would get the usage of k.
@@ -84,6 +86,8 @@ func (b *Backlogs) FlushToOwners(ctx context.Context) { b.flush(ctx, b.forOwners
 func (b *Backlogs) Flush(ctx context.Context) { b.flush(ctx, b.Len) }
 
 func (b *Backlogs) flush(ctx context.Context, left func() int) {
+	b.allowances.Drain(ctx)
+	b.owner.Allowances.Drain(ctx)
 	b.outbox.Hurry()
 	if b.forOwners() > 0 {
 		b.owner.AnnounceStop(ctx)

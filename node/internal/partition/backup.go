@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -13,6 +14,8 @@ var errNotOpen = errors.New("it is moving, or has not been loaded from disk yet"
 // ReadComplete calls read without a lock. It fails unless the owned table had all the state of the
 // partition from before that call until after it.
 func (m *Manager) ReadComplete(part int, read func() error) error {
+	resume := m.cfg.Allowances.Suspend(context.Background(), part)
+	defer resume()
 	if m.machine == nil {
 		return read()
 	}

@@ -92,6 +92,7 @@ func (m *Manager) ChargeBill(debtor string, b *transport.Bill) bool {
 			}
 		}
 	}
+	m.cfg.Allowances.Invalidate(b.Partition)
 	m.merger.NoteBill(b.Partition, debtor, b.Seq, charged)
 	return true
 }

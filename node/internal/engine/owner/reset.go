@@ -14,6 +14,9 @@ func (o *Owner) Reset(part int, id bucket.ID, r table.Reset, now bucket.Instant)
 	if !o.cl.MayDecide(part, now) {
 		return false, table.ErrClosed
 	}
+	if !o.Allowances.Recall(id) {
+		return false, table.ErrOutstanding
+	}
 	defer o.Queues.Freed(id)
 	return o.Table.Reset(part, id, r, now)
 }

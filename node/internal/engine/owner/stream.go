@@ -16,6 +16,8 @@ type stream struct {
 	owner *Owner
 	from  transport.Hello
 	conn  transport.Stream
+	ctx   context.Context // ends with the stream
+	tasks sync.WaitGroup
 
 	// Only the receiving goroutine uses these.
 	limits    []sentLimits // by the sender's reference
@@ -50,8 +52,8 @@ func (o *Owner) ServeChecks(ctx context.Context, from transport.Hello, conn tran
 	o.mu.Unlock()
 	o.Queues.Connect(s)
 	ctx, cancel := context.WithCancel(ctx)
-	var sender sync.WaitGroup
-	sender.Go(func() { s.sendDeferred(ctx) })
+	s.ctx = ctx
+	s.tasks.Go(func() { s.sendDeferred(ctx) })
 
 	err := s.receive()
 
@@ -62,7 +64,7 @@ func (o *Owner) ServeChecks(ctx context.Context, from transport.Hello, conn tran
 	}
 	o.mu.Unlock()
 	o.Queues.Disconnect(s)
-	sender.Wait() // conn must not be used after the handler has returned
+	s.tasks.Wait() // conn must not be used after the handler has returned
 	for _, l := range s.limits {
 		if l.group != nil {
 			l.group.Release()
@@ -158,7 +160,12 @@ func (s *stream) onChecks(frame []byte) error {
 				return err
 			}
 			part := o.cl.PartitionOf(c.ID)
-			if a = s.apply(c, part, g, now); a.Status == transport.NotOwner && s.answerLater(c, part, g) {
+			var returned <-chan struct{}
+			if a, returned = s.apply(c, part, g, now, o.awaiting.Load() < maxAwaiting); returned != nil {
+				s.answerAfterRecall(*c, part, g, returned)
+				continue
+			}
+			if a.Status == transport.NotOwner && s.answerLater(c, part, g) {
 				continue
 			}
 		}
@@ -187,10 +194,13 @@ func validate(c *transport.Check, limits int) error {
 	return nil
 }
 
-func (s *stream) apply(c *transport.Check, part int, g *table.Group, now bucket.Instant) transport.Answer {
-	a := s.owner.Apply(c, part, g, table.Asker{Name: s.from.ID, Leases: c.Leases, Demand: c.Demand}, now)
+func (s *stream) apply(
+	c *transport.Check, part int, g *table.Group, now bucket.Instant, mayWait bool,
+) (a transport.Answer, returned <-chan struct{}) {
+	who := table.Asker{Name: s.from.ID, Leases: c.Leases, Demand: c.Demand}
+	a, returned = s.owner.TryApply(c, part, g, who, now, mayWait)
 	a.Number = c.Number
-	return a
+	return a, returned
 }
 
 func (s *stream) onHoldEnds(frame []byte) error {

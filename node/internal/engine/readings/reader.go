@@ -84,6 +84,9 @@ func (r *Reader) readOwned(id bucket.ID, g *table.Group, recall bool) ([]bucket.
 	if !r.cl.MayDecide(part, now) || r.owner.Withholds(part, g) {
 		return nil, table.ErrClosed
 	}
+	if !r.owner.Allowances.Recall(id) {
+		return nil, table.ErrOutstanding
+	}
 	if recall {
 		r.owner.Table.SuspendLeases(part, id, now)
 	}

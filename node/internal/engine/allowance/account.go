@@ -1,0 +1,237 @@
+package allowance
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/lease"
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
+)
+
+// An account holds a node's allowances from one owner. It is safe for concurrent use.
+type account struct {
+	owner string
+	keys  *atomic.Int64 // counts the entries of all accounts
+	// owns reports whether the routes still lead to the owner for a key.
+	owns func(bucket.ID) bool
+	// bill passes usage on to whichever node owns the key.
+	bill func(id bucket.ID, g *table.Group, tokens int64)
+
+	due    clock.Wake // there is something to report
+	urgent clock.Wake // somebody waits for that report
+
+	mu      sync.Mutex
+	entries map[bucket.ID]*entry
+	queue   []*entry // for the next report
+	epoch   uint64
+	termEnd bucket.Instant
+	traffic traffic
+	retired bool // it takes no more entries
+}
+
+// An entry is the allowance of one key, or the request for one.
+type entry struct {
+	id    bucket.ID
+	terms Terms // its group is pinned
+
+	// level estimates the limit with the index which. For a window, Last is when it ends.
+	level      bucket.State
+	spendUntil bucket.Instant
+	lastUsed   bucket.Instant
+
+	left, held, spent uint8 // tokens
+	checks            uint8 // since the last report, up to lease.MinChecks
+	which             uint8
+	intent            intent
+	wasUsed           bool
+	queued, removed   bool
+}
+
+// traffic tells whether an owner gets enough checks to be worth the reports.
+type traffic struct {
+	since, busyUntil bucket.Instant
+	checks           int
+}
+
+func (t *traffic) count(now bucket.Instant) {
+	if now-t.since >= bucket.Instant(time.Second) {
+		t.since = now
+		t.checks = 0
+	}
+	t.checks++
+	if t.checks == busyChecks {
+		t.busyUntil = now + bucket.Instant(3*time.Second)
+	}
+}
+
+func (t *traffic) isBusy(now bucket.Instant) bool { return now < t.busyUntil }
+
+// Held refers to tokens that are taken from an allowance. The zero value refers to none.
+type Held struct {
+	account *account
+	entry   *entry
+	cost    uint8
+	// Until is when they can no longer be spent.
+	Until bucket.Instant
+}
+
+// take counts a check, and holds its cost if the key's allowance covers it. Then d is allowed.
+func (a *account) take(id bucket.ID, g *table.Group, cost int64, now bucket.Instant) (d bucket.Decision, which int, h Held) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.traffic.count(now)
+	e := a.entries[id]
+	if e == nil || e.intent != wantMore || !a.traffic.isBusy(now) {
+		return d, 0, h
+	}
+	if e.terms.Group != g {
+		a.giveUp(e, wantNone)
+		return d, 0, h
+	}
+	e.lastUsed = now
+	e.wasUsed = true
+	e.checks = min(e.checks+1, lease.MinChecks)
+	a.enqueue(e)
+	switch {
+	case cost > int64(e.left):
+		if e.checks == lease.MinChecks {
+			a.giveUp(e, wantLease)
+		}
+	case now >= a.termEnd:
+		a.urgent.Send()
+	case now < e.spendUntil:
+		e.left -= uint8(cost)
+		e.held += uint8(cost)
+		return e.estimate(cost, now), int(e.which), Held{a, e, uint8(cost), e.spendUntil + bucket.Instant(term/2)}
+	}
+	return d, 0, h
+}
+
+func (e *entry) limit() *bucket.Limit { return &e.terms.Group.Limits()[e.which] }
+
+// estimate deducts cost from the known level, and returns what the owner would probably answer.
+func (e *entry) estimate(cost int64, now bucket.Instant) bucket.Decision {
+	if l := e.limit(); l.Algorithm == bucket.TokenBucket {
+		e.level.Refill(l, now)
+		e.level.Tokens -= cost
+		return e.level.Look(l, now, 0)
+	}
+	e.level.Tokens -= cost
+	return bucket.Decision{Allowed: true, Remaining: max(e.level.Tokens, 0), ResetAfter: time.Duration(e.level.Last - now)}
+}
+
+// End spends the tokens if commit is set, and otherwise releases them. Call it once.
+func (h Held) End(commit bool) {
+	a, e := h.account, h.entry
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	e.held -= h.cost
+	if commit {
+		e.spent += h.cost
+	} else if e.intent == wantMore {
+		e.left += h.cost
+		if l := e.limit(); e.level.Tokens+int64(h.cost) < l.Burst || l.Algorithm != bucket.TokenBucket {
+			e.level.Tokens += int64(h.cost)
+		} else {
+			e.level = bucket.Full(l, e.level.Last)
+		}
+	}
+	if e.removed {
+		a.redirect(e)
+		return
+	}
+	a.enqueue(e)
+	if e.intent != wantMore {
+		a.urgent.Send()
+	}
+}
+
+// want asks for an allowance with the next report, if the owner is busy enough.
+func (a *account) want(id bucket.ID, t Terms, now bucket.Instant) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.retired || !a.traffic.isBusy(now) || a.entries[id] != nil {
+		return
+	}
+	if a.entries == nil {
+		a.entries = make(map[bucket.ID]*entry)
+	}
+	t.Group.Pin()
+	e := &entry{id: id, terms: t, lastUsed: now}
+	a.entries[id] = e
+	a.keys.Add(1)
+	a.enqueue(e)
+}
+
+// recall returns the allowance of a key at once.
+func (a *account) recall(id bucket.ID) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if e := a.entries[id]; e != nil {
+		a.giveUp(e, wantNone)
+		a.urgent.Send()
+	}
+}
+
+// giveUpIf returns the chosen allowances at once.
+func (a *account) giveUpIf(chosen func(*entry) bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, e := range a.entries {
+		if chosen(e) {
+			a.giveUp(e, wantNone)
+		}
+	}
+}
+
+// retire makes an unused account refuse further entries, and reports whether it did.
+func (a *account) retire(now bucket.Instant) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.retired = len(a.entries) == 0 && now-a.traffic.since > bucket.Instant(sweepInterval)
+	return a.retired
+}
+
+// The methods below need a.mu.
+
+// giveUp stops spending an allowance, and returns it with the next report.
+func (a *account) giveUp(e *entry, why intent) {
+	if e.intent != wantMore {
+		return
+	}
+	e.intent = why
+	e.left = 0
+	a.enqueue(e)
+	if why != wantLease {
+		a.urgent.Send()
+	}
+}
+
+func (a *account) enqueue(e *entry) {
+	if e.queued {
+		return
+	}
+	e.queued = true
+	a.queue = append(a.queue, e)
+	if len(a.queue) == 1 {
+		a.due.Send()
+	}
+}
+
+// redirect bills the unreported usage of a key that has another owner by now.
+func (a *account) redirect(e *entry) {
+	if e.spent > 0 {
+		a.bill(e.id, e.terms.Group, int64(e.spent))
+		e.spent = 0
+	}
+}
+
+func (a *account) remove(e *entry) {
+	e.removed = true
+	delete(a.entries, e.id)
+	a.keys.Add(-1)
+	e.terms.Group.Release()
+}

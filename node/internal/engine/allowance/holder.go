@@ -1,0 +1,241 @@
+package allowance
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+)
+
+const (
+	sweepInterval = 30 * time.Second
+	retryInterval = 50 * time.Millisecond
+	// callTimeout is how long a report waits for its reply before it is sent again.
+	callTimeout = 5 * time.Second
+)
+
+// A Holder has this node's allowances, and reports their usage. It is safe for concurrent use.
+type Holder struct {
+	cl      *cluster.Cluster
+	bill    BillFunc
+	maxKeys int64
+
+	keys     atomic.Int64
+	reports  atomic.Uint64
+	draining atomic.Bool
+	opened   clock.Wake
+
+	mu        sync.Mutex                          // guards unstarted, and changes of accounts
+	accounts  atomic.Pointer[map[string]*account] // by owner; the map is never modified
+	unstarted []*account
+}
+
+// A BillFunc has usage charged by whichever node owns its key.
+type BillFunc func(partition int, id bucket.ID, g *table.Group, tokens int64, each []int64)
+
+// NewHolder returns a Holder without allowances, and registers its goroutine.
+func NewHolder(cl *cluster.Cluster, tableBytes int64, bill BillFunc) *Holder {
+	h := &Holder{cl: cl, bill: bill, maxKeys: maxKeys(tableBytes), opened: make(clock.Wake, 1)}
+	h.accounts.Store(&map[string]*account{})
+	cl.GoWithPeers(h.run)
+	return h
+}
+
+func (h *Holder) all() map[string]*account { return *h.accounts.Load() }
+
+// Take takes cost from a key's allowance. If d is allowed, the caller must call held.End. Otherwise it
+// must ask the owner. which is the index of the limit that d describes.
+func (h *Holder) Take(
+	owner string, id bucket.ID, g *table.Group, cost int64, now bucket.Instant,
+) (d bucket.Decision, which int, held Held) {
+	if a := h.all()[owner]; a != nil {
+		return a.take(id, g, cost, now)
+	}
+	return d, 0, held
+}
+
+// Want asks for an allowance after the owner has admitted cost, if one would be granted and useful.
+// remaining is the level of the limit with the index which.
+func (h *Holder) Want(owner string, id bucket.ID, t Terms, cost int64, which int, remaining int64) {
+	budget, size := t.sizes(nodesOf(h.cl))
+	isUseful := cost <= size && remaining-t.Floors[which] >= grantBudgets*budget
+	if !isUseful || h.keys.Load() >= h.maxKeys || h.draining.Load() || !h.cl.Finalized(cluster.Version3) {
+		return
+	}
+	a := h.all()[owner]
+	if a == nil {
+		a = h.open(owner)
+	}
+	a.want(id, t, h.cl.Now())
+}
+
+// nodesOf returns the number of nodes that may check a key.
+func nodesOf(cl *cluster.Cluster) int { return len(cl.View().Members) }
+
+// Recall returns the allowance of a key, because its owner has asked for it.
+func (h *Holder) Recall(owner string, id bucket.ID) {
+	if a := h.all()[owner]; a != nil {
+		a.recall(id)
+	}
+}
+
+// ReturnAll stops spending all current allowances, and returns them in the background.
+func (h *Holder) ReturnAll() {
+	for _, a := range h.all() {
+		a.giveUpIf(func(*entry) bool { return true })
+	}
+}
+
+// Drain reports all usage, and asks for no more allowances. It waits while that makes progress.
+func (h *Holder) Drain(ctx context.Context) {
+	if !h.draining.Swap(true) {
+		h.ReturnAll()
+		cluster.AwaitEmpty(ctx, func() int { return int(h.keys.Load()) })
+	}
+}
+
+func (h *Holder) open(owner string) *account {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if a := h.all()[owner]; a != nil {
+		return a
+	}
+	a := &account{
+		owner: owner, keys: &h.keys, due: make(clock.Wake, 1), urgent: make(clock.Wake, 1),
+		owns: func(id bucket.ID) bool { return routesTo(h.cl.View(), h.cl.PartitionOf(id), owner) },
+		bill: func(id bucket.ID, g *table.Group, tokens int64) { h.bill(h.cl.PartitionOf(id), id, g, tokens, nil) },
+	}
+	accounts := maps.Clone(h.all())
+	accounts[owner] = a
+	h.accounts.Store(&accounts)
+	h.unstarted = append(h.unstarted, a)
+	h.opened.Send()
+	return a
+}
+
+func (h *Holder) close(a *account) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	accounts := maps.Clone(h.all())
+	delete(accounts, a.owner)
+	h.accounts.Store(&accounts)
+}
+
+func routesTo(v *cluster.View, partition int, node string) bool {
+	owner := v.Owner(partition)
+	return owner >= 0 && v.Names[owner] == node
+}
+
+// run gives each account a goroutine, so that a slow owner delays no other.
+func (h *Holder) run(ctx context.Context) {
+	var reporters sync.WaitGroup
+	defer reporters.Wait()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-h.opened:
+		}
+		h.mu.Lock()
+		for _, a := range h.unstarted {
+			reporters.Go(func() { h.maintain(ctx, a) })
+		}
+		h.unstarted = nil
+		h.mu.Unlock()
+	}
+}
+
+// maintain sends the reports of an account until it is retired.
+func (h *Holder) maintain(ctx context.Context, a *account) {
+	sweeps := time.NewTicker(sweepInterval)
+	defer sweeps.Stop()
+	phase := rand.N(reportInterval) // so that an owner does not get all reports at once
+	var next <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-sweeps.C:
+			h.sweep(a)
+			if a.retire(h.cl.Now()) {
+				h.close(a)
+				return
+			}
+		case <-a.due:
+			if next == nil {
+				next = time.After(reportInterval - (h.cl.Elapsed()+phase)%reportInterval)
+			}
+		case <-next:
+			next = nil
+			h.report(ctx, a)
+		case <-a.urgent:
+			h.report(ctx, a)
+		}
+	}
+}
+
+// sweep returns unused allowances. If memory is short, keys that came only once make room for others.
+func (h *Holder) sweep(a *account) {
+	now := h.cl.Now()
+	isCrowded := h.keys.Load() > h.maxKeys/4*3
+	a.giveUpIf(func(e *entry) bool {
+		unused := time.Duration(now - e.lastUsed)
+		return unused >= unusedFor || (isCrowded && !e.wasUsed && unused >= sweepInterval)
+	})
+}
+
+// report sends one report until it is answered, or its receiver is no owner any more.
+func (h *Holder) report(ctx context.Context, a *account) {
+	x := a.begin(h.reports.Add(1), h.cl.Now())
+	if x == nil {
+		return
+	}
+	body := x.encode()
+	for ctx.Err() == nil {
+		r, err := h.send(ctx, a.owner, body, len(x.items))
+		if err == nil {
+			a.complete(x, &r, h.cl.Now())
+			return
+		}
+		if errors.Is(err, cluster.ErrUnknownCall) || !h.isOwner(a.owner) {
+			a.abandon(x)
+			return
+		}
+		clock.Sleep(ctx, retryInterval)
+	}
+}
+
+// send makes one attempt. It stops waiting after a term if the receiver has been replaced.
+func (h *Holder) send(ctx context.Context, owner string, body []byte, items int) (reply, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	watchdog := time.AfterFunc(term, func() {
+		if !h.isOwner(owner) {
+			cancel()
+		}
+	})
+	defer watchdog.Stop()
+	answer, err := reportCall.Ask(ctx, h.cl.Peers, owner, body)
+	if err != nil {
+		return reply{}, err
+	}
+	return decodeReply(answer, items)
+}
+
+func (h *Holder) isOwner(node string) bool {
+	v := h.cl.View()
+	for partition := range v.Route {
+		if routesTo(v, partition, node) {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,222 @@
+package allowance
+
+import (
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
+)
+
+// A ledger has the promises of an owner. It is safe for concurrent use.
+//
+// Lock order: session.serving, a partition of the ledger, and then a partition of the table or mu.
+type ledger struct {
+	env
+	table     *table.Table
+	maxShares int64
+	// notify asks a node to return the allowance of a key. It does not block, and may fail.
+	notify func(node string, id bucket.ID)
+
+	parts    []partition
+	shares   atomic.Int64
+	epochs   atomic.Uint64
+	draining atomic.Bool
+	wake     clock.Wake // a recall has begun
+
+	mu       sync.Mutex
+	sessions map[string]*session // by process
+}
+
+// env is the part of cluster.Cluster that a ledger uses.
+type env interface {
+	Now() bucket.Instant
+	Elapsed() time.Duration
+	PartitionOf(bucket.ID) int
+	MayDecide(partition int, now bucket.Instant) bool
+}
+
+// A partition has the promises for the keys of one partition of the table. Its lock is held around every
+// operation that can lower a level.
+type partition struct {
+	sync.Mutex
+	promises  map[bucket.ID]*promise
+	hints     *[16]hint
+	suspended int         // while positive, nothing is granted
+	outdated  atomic.Bool // its levels may have fallen, so its allowances are to be recalled
+}
+
+// A hint remembers how a key was last used, to avoid grants that would be recalled at once. Another key
+// may overwrite it.
+type hint struct {
+	key           uint64
+	group         *table.Group // not pinned
+	excludedUntil time.Duration
+}
+
+func (ps *partition) hintFor(id bucket.ID) *hint {
+	if ps.hints == nil {
+		ps.hints = new([16]hint)
+	}
+	h := &ps.hints[id.Hi%uint64(len(ps.hints))]
+	if h.key != id.Lo {
+		*h = hint{key: id.Lo}
+	}
+	return h
+}
+
+// A promise has the allowances of one key. It exists while it has a share.
+type promise struct {
+	terms     Terms // its group is pinned
+	shares    []share
+	budget    int64
+	out       int64 // the tokens of all shares
+	recalling bool
+	returned  chan struct{} // closed when the recall needs no more waiting; nil unless somebody waits
+}
+
+// A share is the allowance of one holder.
+type share struct {
+	session *session
+	// The holder was told at toldAt that the limit with the index which has told tokens.
+	told   int64
+	toldAt bucket.Instant
+	which  uint8
+	tokens uint8 // left, held, or spent and not yet reported
+}
+
+func (p *promise) indexOf(s *session) int {
+	return slices.IndexFunc(p.shares, func(x share) bool { return x.session == s })
+}
+
+func (p *promise) resize(i int, tokens uint8) {
+	p.out += int64(tokens) - int64(p.shares[i].tokens)
+	p.shares[i].tokens = tokens
+}
+
+// isAwaited reports whether some holder can be expected to answer a recall.
+func (p *promise) isAwaited() bool {
+	return slices.ContainsFunc(p.shares, func(x share) bool { return !x.session.overdue.Load() })
+}
+
+func (p *promise) releaseWaiters() {
+	if p.returned != nil && !p.isAwaited() {
+		close(p.returned)
+		p.returned = nil
+	}
+}
+
+// The methods below need the lock of the key's partition.
+
+// measure returns the lowest level of a key, and how far it is from the nearest floor. That is negative
+// if the terms no longer apply.
+func (l *ledger) measure(part int, id bucket.ID, t Terms, now bucket.Instant) (v level, room int64) {
+	d, which, err := l.table.Peek(part, id, t.Group, now, 0)
+	if err != nil {
+		return v, -1
+	}
+	room = d.Remaining - t.Floors[which]
+	for i, floor := range t.Floors {
+		if i != which && floor > 0 {
+			var costs [table.MaxStates]int64
+			costs[i] = 1 // only this limit has a cost, so it is the one that answers
+			other, _, _ := l.table.Peek(part, id, t.Group, now, 1, costs[:len(t.Floors)]...)
+			room = min(room, other.Remaining-floor)
+		}
+	}
+	return level{which: uint8(which), remaining: d.Remaining, resetAfter: d.ResetAfter}, room
+}
+
+// tell completes a level for the holder of a share, and records it.
+func (l *ledger) tell(x *share, t Terms, v level, now bucket.Instant) level {
+	x.told = v.remaining
+	x.toldAt = now
+	x.which = v.which
+	unix := int64(now) + l.table.Wall()
+	v.spendable = t.spendableFor(unix)
+	if limit := &t.Group.Limits()[v.which]; v.resetAfter == 0 && limit.Algorithm != bucket.TokenBucket {
+		v.resetAfter = time.Duration(limit.WindowAt(unix).End - unix) // an unused window reports no end
+	}
+	return v
+}
+
+// observe recalls the allowances of a key that nears its floor. Otherwise it corrects the holders whose
+// level is too high by more than the budget.
+func (l *ledger) observe(id bucket.ID, p *promise, remaining, room int64, now bucket.Instant) {
+	if room < recallBudgets*p.budget {
+		l.recall(id, p)
+		return
+	}
+	for i := range p.shares {
+		x := &p.shares[i]
+		known := bucket.State{Tokens: x.told, Last: x.toldAt}
+		if limit := &p.terms.Group.Limits()[x.which]; limit.Algorithm == bucket.TokenBucket {
+			known.Refill(limit, now)
+		}
+		if known.Tokens-remaining > p.budget {
+			x.told = remaining
+			x.toldAt = now
+			l.mu.Lock()
+			x.session.misinformed[id] = struct{}{}
+			l.mu.Unlock()
+		}
+	}
+}
+
+// maxNotices bounds the recalls of which a holder is notified one by one. Replies carry all of them.
+const maxNotices = 64
+
+// recall asks all holders of a key to return their allowances.
+func (l *ledger) recall(id bucket.ID, p *promise) {
+	if p.recalling {
+		return
+	}
+	p.recalling = true
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, x := range p.shares {
+		s := x.session
+		if len(s.owed) == 0 {
+			s.owedSince = l.Elapsed()
+		}
+		s.owed[id] = struct{}{}
+		if len(s.owed) <= maxNotices {
+			l.notify(s.node, id)
+		}
+	}
+	l.wake.Send()
+}
+
+// recallAndWatch is recall, and returns a channel that is closed when it has ended. That is nil if only
+// overdue holders are left.
+func (l *ledger) recallAndWatch(id bucket.ID, p *promise) <-chan struct{} {
+	l.recall(id, p)
+	if !p.isAwaited() {
+		return nil
+	}
+	if p.returned == nil {
+		p.returned = make(chan struct{})
+	}
+	return p.returned
+}
+
+// endShare ends the allowance of one holder.
+func (l *ledger) endShare(ps *partition, id bucket.ID, p *promise, i int) {
+	s := p.shares[i].session
+	p.resize(i, 0)
+	p.shares = slices.Delete(p.shares, i, i+1)
+	s.shares--
+	l.shares.Add(-1)
+	l.mu.Lock()
+	delete(s.owed, id)
+	delete(s.misinformed, id)
+	l.mu.Unlock()
+	p.releaseWaiters()
+	if len(p.shares) == 0 {
+		delete(ps.promises, id)
+		p.terms.Group.Release()
+	}
+}

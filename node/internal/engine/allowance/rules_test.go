@@ -1,0 +1,114 @@
+package allowance
+
+import (
+	"testing"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/table"
+)
+
+// granted asks for an allowance, and returns its size.
+func (w *world) granted(h *holder) (tokens uint8) {
+	w.check(h)
+	h.end(false)
+	w.exchange(h)
+	if e := h.entries[key]; e != nil {
+		return e.left
+	}
+	return 0
+}
+
+func TestBudget(t *testing.T) {
+	for _, c := range []struct{ burst, holders, each, all int }{
+		{16, 2, 1, 1}, {160, 2, 5, 10}, {600, 2, 16, 32}, {1e6, 4, 16, 64}, {100, 9, 1, 6},
+	} {
+		w := newWorld(c.holders, []int64{0}, quota(int64(c.burst)))
+		each := w.granted(w.holders[0])
+		for _, h := range w.holders[1:] {
+			w.granted(h)
+		}
+		if all := w.promise().out; int(each) != c.each || int(all) != c.all {
+			t.Errorf("got %d tokens each and %d in all, want %+v", each, all, c)
+		}
+	}
+}
+
+// The floor of a quota applies although a rate of the same key has fewer tokens.
+func TestFloor(t *testing.T) {
+	rate := bucket.Limit{Count: 1000, Per: time.Second, Burst: 1000, Tag: 1}
+	w := newWorld(2, []int64{9000, 0}, quota(10_000), rate)
+	lowerTo := func(level int64) {
+		w.take(w.level()-level, true)
+		w.now += time.Second
+	}
+	lowerTo(9000 + 6*32)
+	if w.granted(w.holders[0]) == 0 {
+		t.Fatal("nothing is granted six budgets above the floor")
+	}
+	lowerTo(9000 + 4*32)
+	if w.granted(w.holders[1]) > 0 || w.promise().recalling {
+		t.Error("an allowance is granted or recalled four budgets above the floor")
+	}
+	lowerTo(9000 + 16)
+	if !w.promise().recalling || w.take(1, true) == nil {
+		t.Error("the owner takes promised tokens above the floor")
+	}
+	w.exchange(w.holders[0])
+	if w.take(1, true) != nil {
+		t.Error("the owner still waits after the recall")
+	}
+}
+
+func TestNothingIsSpentAtTheEndOfAWindow(t *testing.T) {
+	w := newWorld(1, []int64{0}, quota(1000))
+	h := w.holders[0]
+	for _, c := range []struct {
+		at     time.Duration
+		admits bool
+	}{{time.Hour - 2*term, true}, {time.Hour - term, false}, {time.Hour, true}} {
+		w.now = c.at
+		w.granted(h)
+		d := w.check(h)
+		h.end(false)
+		if d.Allowed != c.admits || (d.Allowed && (w.now+d.ResetAfter)%time.Hour != 0) {
+			t.Errorf("at %v: %+v", c.at, d)
+		}
+	}
+}
+
+// A holder assumes that the bucket refills, while other nodes keep it at the same level.
+func TestLevelIsCorrected(t *testing.T) {
+	w := newWorld(1, []int64{0}, bucket.Limit{Count: 10, Per: time.Second, Burst: 600})
+	h := w.holders[0]
+	w.take(300, true)
+	w.granted(h)
+	for range 20 {
+		w.now += time.Second
+		w.take(10, true)
+	}
+	h.want(bucket.ID{Hi: 3}, w.terms, w.Now())
+	w.exchange(h)
+	if d := w.check(h); !d.Allowed || d.Remaining != 299 {
+		t.Errorf("got %+v, want 299 remaining", d)
+	}
+}
+
+func FuzzDecode(f *testing.F) {
+	w := newWorld(1, []int64{0}, quota(1000))
+	h := w.holders[0]
+	w.granted(h)
+	f.Add(h.report)
+	f.Add(h.session.reply)
+	f.Fuzz(func(t *testing.T, b []byte) {
+		limits := table.NewLimits(maxTerms)
+		q, _ := decodeReport(b, limits)
+		q.release()
+		if limits.Len() > 0 {
+			t.Error("limits stay pinned")
+		}
+		if r, err := decodeReply(b, 1); err == nil && len(r.encode()) > len(b) {
+			t.Errorf("%+v is longer than what it was decoded from", r)
+		}
+	})
+}

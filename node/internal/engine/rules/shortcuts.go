@@ -1,0 +1,25 @@
+package rules
+
+import (
+	"slices"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/engine/allowance"
+)
+
+// setShortcuts determines how other nodes than the owner may decide the plan of a policy, beside leases.
+func (p *Plan) setShortcuts() {
+	needsOwner := func(l policy.Limit) bool {
+		return l.Consistency != policy.Leased || l.InFlight || l.Learned || l.Credits
+	}
+	p.RepeatsDenials = !p.Queues && !slices.ContainsFunc(p.Limits, needsOwner)
+	if !p.RepeatsDenials || !p.Leased || p.FailsClosed() || p.Sampler != nil {
+		return
+	}
+	for i := range p.Limits {
+		if p.Policy.Lacks(i) { // its cost is 0, unlike that of the others
+			return
+		}
+	}
+	p.Floors = allowance.Floors(p.Limits)
+}

@@ -1,0 +1,117 @@
+package engine
+
+import (
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/cluster/peers"
+	"github.com/drossel-dev/drossel/node/internal/engine/allowance"
+	"github.com/drossel-dev/drossel/node/internal/engine/denycache"
+	"github.com/drossel-dev/drossel/node/internal/engine/rules"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// Shortcuts decides keys of other nodes without a message, where no lease does: it admits from an
+// allowance, and repeats the denials of a flood.
+type Shortcuts struct {
+	Allowances *allowance.Holder
+	Denials    denycache.Cache
+
+	cl *cluster.Cluster
+}
+
+// mayUseAllowance reports whether an allowance can pay for the operation.
+func (k *key) mayUseAllowance() bool {
+	return k.wantsLease && k.Plan.Floors != nil && k.booking == nil && len(k.Each) == 0 && !k.shadow
+}
+
+// mayRepeatDenial reports whether an earlier denial can answer the operation. A request with an ID may
+// have been admitted before, which only the owner knows.
+func (k *key) mayRepeatDenial() bool {
+	admits := k.op == opTake || (k.op == opLook && k.Plan.After)
+	return k.Plan.RepeatsDenials && admits && !k.shadow && (k.booking == nil || k.leaseMayPay)
+}
+
+// ask decides a key if it can. owner may be nil.
+func (s *Shortcuts) ask(k *key, owner *peers.Peer, now bucket.Instant, d *policy.Decision) {
+	// A deny lease is better where there is one, because the owner takes turns among the nodes.
+	getsDenyLease := k.wantsLease && k.hold == nil && len(k.Each) == 0
+	if k.mayRepeatDenial() && !getsDenyLease {
+		if a, limit, ok := s.Denials.Repeat(k.ID, k.Plan.Group, k.Cost, k.Each, now); ok {
+			k.decide(d, a, limit, policy.DenyLease, rules.ByDenyLease, s.cl.Name)
+			return
+		}
+	}
+	if owner == nil || !k.mayUseAllowance() {
+		return
+	}
+	a, limit, held := s.Allowances.Take(owner.Member.ID, k.ID, k.Plan.Group, k.Cost, now)
+	if !a.Allowed {
+		return
+	}
+	if h := k.hold; h != nil {
+		h.place = heldInAllowance
+		h.allowance = held
+		h.expires = min(held.Until, now+bucket.Instant(h.life))
+	} else {
+		held.End(true)
+	}
+	k.unwatched = true // allowances end above the first threshold
+	k.decide(d, a, limit, policy.Lease, rules.ByLease, s.cl.Name)
+}
+
+// learn notes the decision of another node.
+func (s *Shortcuts) learn(k *key, owner string, a *transport.Answer) {
+	switch limit := int(a.Which); {
+	case k.op == opRefund:
+		s.Denials.Forget(k.ID)
+	case !a.Decision.Allowed:
+		s.learnDenial(k, a.Decision, limit)
+	case k.mayUseAllowance() && !a.Offer:
+		terms := allowance.Terms{Group: k.Plan.Group, Floors: k.Plan.Floors}
+		s.Allowances.Want(owner, k.ID, terms, k.Cost, limit, a.Decision.Remaining)
+	}
+}
+
+func (s *Shortcuts) learnDenial(k *key, a bucket.Decision, limit int) {
+	if k.mayRepeatDenial() && !k.settled {
+		s.Denials.Learn(denycache.Denial{
+			ID: k.ID, Group: k.Plan.Group, Decision: a, Which: limit, Cost: k.CostOf(limit),
+			Asked: k.at, Answered: s.cl.Now(),
+		})
+	}
+}
+
+// startFlooded calls start for the legs that keep being denied. If one of them is denied at once, the
+// request is, so the other legs abstain instead of asking their owners.
+func (s *Shortcuts) startFlooded(a *attempt, now bucket.Instant, start func(*leg)) {
+	if a.isGroup {
+		return
+	}
+	denied := false
+	for i := range a.legs {
+		if l := &a.legs[i]; l.isUnasked() && s.Denials.IsFlooded(l.ID, now) && l.mayRepeatDenial() {
+			start(l)
+			l.started = true
+			denied = denied || (l.done && !l.d.Allowed && !l.d.Degraded)
+		}
+	}
+	if !denied {
+		return
+	}
+	for i := range a.legs {
+		l := &a.legs[i]
+		isOptional := l.Plan.RepeatsDenials || l.part == rules.InFlight
+		if l.isUnasked() && isOptional && !l.isCharge() && !s.cl.View().Owns(l.Partition) {
+			l.hold = nil
+			l.booking = nil
+			l.started = true
+			l.done = true
+			l.unwatched = true
+			l.abstain()
+		}
+	}
+}
+
+// isUnasked reports whether the current attempt has yet to start a leg.
+func (l *leg) isUnasked() bool { return !l.unlimited && !l.started && l.err == nil }

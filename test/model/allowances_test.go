@@ -1,0 +1,41 @@
+package model
+
+import (
+	"errors"
+	"testing"
+	"time"
+)
+
+// steady is a load of about 35 checks a second at each of three nodes: enough for allowances, and too few
+// for leases.
+func steady(user string, checks int) load { return load{user, checks, 9 * time.Millisecond} }
+
+// exact runs a step whose answer must equal the model's, as with consistency: direct.
+type exact struct{ Step step }
+
+func (s exact) run(r *runner) {
+	if r.leased == 0 {
+		r.fail(errors.New("no allowance was used since the last exact step"))
+	}
+	r.leased = 0
+	r.seq.Leased = false
+	r.model.Overrule = nil
+	s.Step.run(r)
+	r.seq.Leased = true
+}
+
+func TestAllowancesKeepAQuotaExact(t *testing.T) {
+	for via := range 3 {
+		again := steady("ann", 450)
+		seq := on(onCluster, userPolicy(tokenQuota("a", 3000)), pass{time.Minute},
+			check{Label: 1, User: "ann", Tokens: 7},
+			again, exact{report{Via: via, User: "ann"}},
+			again, exact{refund{Via: via, Of: 1}},
+			again, exact{reset{User: "ann"}},
+			again, exact{check{Via: via, User: "ann", Tokens: 3000 - 450 + 1}},
+			again, exact{check{Via: via, User: "ann", Tokens: 3000 - 900}}, steady("ann", 6))
+		seq.Leased = true
+		seq.BackToBack = true
+		replay(t, seq)
+	}
+}

@@ -1,0 +1,353 @@
+package sim
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/store"
+	"github.com/drossel-dev/drossel/test/machine"
+)
+
+const shopPolicies = `
+version: 1
+policies:
+  plan: {key: [k], limits: {requests: {quota: 1000/month}}, tiers: {small: {limits: {requests: {quota: 10/month}}}}}
+  both: {key: [k], limits: {requests: 6000/min}, with: [plan]}
+  soft: {key: [k], limits: {requests: {quota: 500/month, overage: 100%}}}
+  direct: {key: [k], consistency: direct, limits: {requests: {quota: 1000/month}}}
+  closed: {key: [k], on_unreachable: deny, limits: {requests: {quota: 1000/month}}}
+  empty: {key: [k], on_owner_loss: empty, limits: {requests: {quota: 1000/month}}}
+  queued: {key: [k], max_wait: 1s, limits: {requests: 6000/min}}
+  api: {key: [k], limits: [{quota: 1000/year}]} # as in newBackupFleet
+  busy: {key: [k], limits: {requests: 6000/min}}
+`
+
+const shopQuota = 1000
+
+// A shop is three nodes with enough ordinary customers to use allowances.
+type shop struct {
+	*fleet
+	traffic traffic
+	idle    atomic.Bool
+}
+
+func startNodes(t *testing.T, policies string, change func(*node.Config)) *shop {
+	set, err := policy.Parse("policies", []byte(policies))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := new(shop)
+	s.fleet = newFleet(t, 1, nil, func(c *node.Config) {
+		c.Policies = set
+		c.Deadline = 0
+		s.traffic.countOn(c)
+		if change != nil {
+			change(c)
+		}
+	})
+	for i := range 3 {
+		s.start(name(i))
+	}
+	s.settle()
+	time.Sleep(3 * time.Second)
+	return s
+}
+
+func newShop(t *testing.T, change func(*node.Config)) *shop {
+	s := startNodes(t, shopPolicies, change)
+	s.loading.Go(func() {
+		for i := 0; !s.stop.Load(); i++ {
+			time.Sleep(7 * ms)
+			for _, m := range s.ready() {
+				if !s.idle.Load() {
+					s.loading.Go(func() { _, _ = m.Allow(context.Background(), "busy", fmt.Sprint(i%60)) })
+				}
+			}
+		}
+	})
+	time.Sleep(2 * time.Second)
+	return s
+}
+
+func (s *shop) ask(m *member, name, key string, req policy.Request) policy.Decision {
+	s.t.Helper()
+	req.Policy = name
+	req.Attributes = map[string]string{"k": key, "tier": req.Attributes["tier"]}
+	d, err := m.Check(context.Background(), req)
+	if err != nil || d.Degraded {
+		s.t.Errorf("%s/%s at %s: %+v, %v", name, key, m.name, d, err)
+	}
+	return d
+}
+
+// warmed is the usage that warm causes.
+const warmed = 6
+
+// warm checks a key twice at each node, and returns those whose second check is still unreported.
+func (s *shop) warm(name, key string) (holders []*member) {
+	for _, m := range s.ready() {
+		s.ask(m, name, key, policy.Request{})
+	}
+	time.Sleep(500 * ms)
+	for _, m := range s.ready() {
+		if s.ask(m, name, key, policy.Request{}).DecidedBy == policy.Lease {
+			holders = append(holders, m)
+		}
+	}
+	return holders
+}
+
+func (s *shop) mustWarm(name, key string) []*member {
+	s.t.Helper()
+	holders := s.warm(name, key)
+	if len(holders) != 2 {
+		s.t.Fatalf("%d nodes have an allowance for %s/%s, want 2", len(holders), name, key)
+	}
+	return holders
+}
+
+// wantLeft checks that a key of the policy plan admits exactly so much more.
+func (s *shop) wantLeft(m *member, key string, left int64) {
+	s.t.Helper()
+	if d := s.ask(m, "plan", key, policy.Request{Cost: left}); !d.Allowed || d.Remaining != 0 {
+		s.t.Errorf("%s: a cost of %d got %+v, want the last tokens", key, left, d)
+	}
+	for _, m := range s.ready() {
+		if s.ask(m, "plan", key, policy.Request{}).Allowed {
+			s.t.Errorf("%s: %s admits beyond the quota", key, m.name)
+		}
+	}
+}
+
+func TestOperationsSeeUnreportedUsage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, ctx := newShop(t, nil), t.Context()
+		// Each returns what is left afterwards.
+		for what, operation := range map[string]func(m *member, key string) (int64, error){
+			"a check": func(*member, string) (int64, error) { return shopQuota - warmed, nil },
+			"a look": func(m *member, key string) (int64, error) {
+				return s.ask(m, "plan", key, policy.Request{Cost: shopQuota - 5, CheckOnly: true}).Remaining, nil
+			},
+			"a refund": func(m *member, key string) (int64, error) {
+				s.ask(m, "plan", key, policy.Request{Cost: warmed, Refund: true})
+				return shopQuota, nil
+			},
+			"a request ID": func(m *member, key string) (int64, error) {
+				return s.ask(m, "plan", key, policy.Request{ID: key}).Remaining, nil
+			},
+			"another tier": func(m *member, key string) (int64, error) {
+				small := policy.Request{Attributes: map[string]string{"tier": "small"}}
+				return shopQuota - 10 + s.ask(m, "plan", key, small).Remaining, nil
+			},
+			"a reset": func(m *member, key string) (int64, error) {
+				_, err := m.Reset(ctx, policy.ResetRequest{Policy: "plan", Key: key})
+				return shopQuota, err
+			},
+			"an override": func(m *member, key string) (int64, error) {
+				lowered := policy.KeyLimits{Policy: "plan", Key: key, Text: "limits: {requests: {quota: 8/month}}"}
+				return 8 - warmed, m.SetLimits(ctx, []policy.KeyLimits{lowered})[0].Err
+			},
+			"a reading": func(m *member, key string) (int64, error) {
+				usage, err := m.Usage(ctx, policy.Request{Policy: "plan", Key: key})
+				if err != nil {
+					return 0, err
+				}
+				used, err := usage.Limits[0].Used.Int64()
+				return shopQuota - used, err
+			},
+		} {
+			for i := range 6 { // at owners and at holders
+				m, key := s.ready()[i%3], fmt.Sprint(what, i)
+				s.mustWarm("plan", key)
+				left, err := operation(m, key)
+				if err != nil {
+					t.Fatalf("%s: %v", key, err)
+				}
+				s.wantLeft(m, key, left)
+			}
+		}
+	})
+}
+
+func TestBackupHasUnreportedUsage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t, nil)
+		var warming sync.WaitGroup
+		for i := range 30 {
+			warming.Go(func() { s.mustWarm("api", fmt.Sprint(i)) })
+		}
+		warming.Wait()
+		var file bytes.Buffer
+		if _, err := store.Backup(t.Context(), s.ready()[0].Node, &file); err != nil {
+			t.Fatal(err)
+		}
+		restored := newBackupFleet(t, 1, file.Bytes()).ready()[0]
+		for i := range 30 {
+			if d := s.ask(restored, "api", fmt.Sprint(i), policy.Request{CheckOnly: true}); d.Remaining != 1000-warmed {
+				t.Errorf("key %d has %d left, want %d", i, d.Remaining, 1000-warmed)
+			}
+		}
+	})
+}
+
+func TestLimitsWithoutAllowances(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t, nil)
+		for name := range strings.FieldsSeq("direct closed empty queued") {
+			if len(s.warm(name, "ann")) > 0 {
+				t.Errorf("policy %s has allowances", name)
+			}
+		}
+		s.mustWarm("plan", "ann")
+		s.idle.Store(true)
+		time.Sleep(4 * time.Second)
+		if len(s.warm("plan", "ann")) > 0 {
+			t.Error("a quiet cluster uses allowances")
+		}
+	})
+	synctest.Test(t, func(t *testing.T) {
+		if s := newShop(t, func(c *node.Config) { c.Unfinalized = true }); len(s.warm("plan", "ann")) > 0 {
+			t.Error("a cluster that is not finalized uses allowances")
+		}
+	})
+}
+
+func TestIdleHoldersSendNothing(t *testing.T) {
+	calls := func(isBusy bool) (frames int64) {
+		synctest.Test(t, func(t *testing.T) {
+			s := newShop(t, func(c *node.Config) { c.Unfinalized = !isBusy })
+			s.idle.Store(true)
+			time.Sleep(time.Second)
+			s.traffic.frames[callFrames].Store(0)
+			time.Sleep(20 * time.Second)
+			frames = s.traffic.frames[callFrames].Load()
+		})
+		return frames
+	}
+	if with, without := calls(true), calls(false); with > without+12 {
+		t.Errorf("idle nodes send %d frames with allowances, and %d without", with, without)
+	}
+}
+
+func TestOverageIsExactWithAllowances(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t, nil)
+		s.mustWarm("soft", "ann")
+		for i := warmed + 1; i <= 510; i++ {
+			if d := s.ask(s.ready()[i%3], "soft", "ann", policy.Request{}); !d.Allowed || d.Overage != (i > 500) {
+				t.Fatalf("request %d: %+v", i, d)
+			}
+			time.Sleep(25 * ms)
+		}
+	})
+}
+
+// Customers use up their quotas at all nodes, while these are replaced one by one.
+func TestQuotasAreExactWithAllowances(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t, nil)
+		var customers sync.WaitGroup
+		for i := range machine.Some(t, 4, 8, 40) {
+			customers.Go(func() {
+				random, local := draw(1, "customer", i), 0
+				for used := int64(0); used <= shopQuota; time.Sleep(25 * ms) {
+					nodes, cost := s.ready(), max(min(1+random.Int64N(3), shopQuota-used), 1)
+					d := s.ask(nodes[random.IntN(len(nodes))], []string{"plan", "both"}[i%2], fmt.Sprint(i), policy.Request{Cost: cost})
+					used += cost
+					if d.Allowed != (used <= shopQuota) {
+						t.Errorf("customer %d at %d: %+v", i, used, d)
+					}
+					// Twice the budget of four nodes, and the usage of one report interval.
+					if off := d.Remaining - (shopQuota - used); d.Allowed && (off < 0 || off > 2*48+24) {
+						t.Errorf("customer %d at %d: %d remaining", i, used, d.Remaining)
+					}
+					if d.DecidedBy == policy.Lease {
+						local++
+					}
+				}
+				if local < 100 {
+					t.Errorf("customer %d: only %d of about 500 checks used an allowance", i, local)
+				}
+			})
+		}
+		for i := range 3 {
+			time.Sleep(time.Second)
+			s.start(name(3 + i))
+			s.leave(name(i))
+		}
+		customers.Wait()
+	})
+}
+
+func TestHolderOfAllowancesCrashes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t, nil)
+		holders := s.mustWarm("plan", "ann")
+		s.crash(holders[0].name)
+		const unreported, size = 1, 16
+		left := int64(shopQuota - warmed + unreported)
+		if d := s.ask(holders[1], "plan", "ann", policy.Request{Cost: left}); d.Allowed || d.Never {
+			t.Errorf("got %+v, although the holder may only be cut off", d)
+		}
+		if d := s.ask(holders[1], "plan", "ann", policy.Request{Cost: left - size}); !d.Allowed {
+			t.Errorf("got %+v for tokens that were never promised", d)
+		}
+		time.Sleep(11 * time.Second)
+		s.wantLeft(holders[1], "ann", size)
+	})
+}
+
+func TestOwnerOfAllowancesCrashes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t, nil)
+		holder := s.mustWarm("plan", "ann")[0]
+		owner := s.ask(holder, "plan", "ann", policy.Request{CheckOnly: true}).Node
+		time.Sleep(500 * ms)
+		s.ask(holder, "plan", "ann", policy.Request{Cost: 5})
+		s.crash(owner)
+		time.Sleep(3 * time.Second)
+		s.wantLeft(holder, "ann", shopQuota-warmed-5)
+	})
+}
+
+// TestRandomAllowances is TestRandom for many keys that are too slow for leases. The network is slow, is cut
+// and breaks, recalls are lost, and nodes are paused.
+func TestRandomAllowances(t *testing.T) {
+	local, denied := 0, 0
+	for seed := range uint64(max(*seeds, machine.Some(t, 2, 3, 12))) {
+		synctest.Test(t, func(t *testing.T) {
+			s := drawScenario(seed * 100)
+			for s.setup.nodes < 2 || s.setup.nodes > 5 { // with more, no link would be busy
+				s = drawScenario(s.seed + 1)
+			}
+			const keys = 40
+			s.setup.delay = roughDelay(min(s.usual, 20*ms), s.longest, s.longer/20, seed)
+			s.setup.groups, s.shares, s.costs = nil, nil, nil
+			for i := range keys {
+				limit := bucket.Limit{Count: 5, Per: time.Second, Burst: int64(64 << (i % 4))}
+				g := &group{policy: fmt.Sprint("p", i%4), key: fmt.Sprint(i), limits: []bucket.Limit{limit}}
+				s.setup.groups = append(s.setup.groups, g)
+				s.shares = append(s.shares, 1.0/keys)
+				s.costs = append(s.costs, []int64{1, 3, 30}[i%3])
+			}
+			s.setup.policies = policiesOf(s.setup.groups...)
+			s.perSec = 30 * keys
+			st, _ := random(t, s)
+			local += st.all.admittedBy[policy.Lease]
+			denied += st.all.checks - st.all.admitted
+		})
+	}
+	if t.Logf("%d checks were admitted locally, and %d denied", local, denied); local < 500 || denied < 500 {
+		t.Error("too few to show anything")
+	}
+}
