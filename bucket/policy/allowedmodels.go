@@ -56,19 +56,11 @@ func (s *Set) AllowedModels() *AllowedModels {
 	return s.def.AllowedModels
 }
 
-var (
-	llmProxyGrammar      = grammar{name: "llm_proxy", fields: []string{"allowed_models"}}
-	allowedModelsGrammar = grammar{name: "allowed_models", fields: []string{"default", "tiers", "tenants", "users", "keys"}}
-)
+var allowedModelsGrammar = grammar{name: "allowed_models", fields: []string{"default", "tiers", "tenants", "users", "keys"}}
 
-// llmProxy reads the llm_proxy section.
-func (r *reader) llmProxy(n *yaml.Node) {
+func (r *reader) allowedModels(n *yaml.Node) {
 	const where = "llm_proxy: allowed_models: "
-	section := r.mapping(n, "llm_proxy: ", llmProxyGrammar)
-	if section == nil || section.values["allowed_models"] == nil {
-		return
-	}
-	m := r.mapping(section.values["allowed_models"], where, allowedModelsGrammar)
+	m := r.mapping(n, where, allowedModelsGrammar)
 	if m == nil {
 		return
 	}

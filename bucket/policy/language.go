@@ -72,6 +72,12 @@ var language = [][]string{
 		"limit.credits", "limit.notify_below",
 		"file.customers", "customers.attribute", "api_keys.except",
 	},
+	{
+		"llm_proxy.refuse_unknown_ids", "llm_proxy.refuse_unpriced", "price.tools", "price.media",
+		"media.image_input", "media.image_cache_read", "media.image_output",
+		"media.audio_input", "media.audio_cache_read", "media.audio_output",
+		"media.video_input", "media.video_cache_read", "media.video_output",
+	},
 }
 
 // LanguageLevel returns the level of the policy language that this version supports. The level

@@ -25,10 +25,10 @@ const MaxTextBytes = 1 << 20
 //   - exempt: a list of conditions for requests that are never limited.
 //   - units: the units that limits may count.
 //   - prices: the price per million of each unit, by the value of an attribute. Limits of the unit
-//     price then count money. A model may also have cache, above and service_tiers. See [Prices] and
-//     [PriceCard].
+//     price then count money. A model may also have cache, media, tools, above and service_tiers. See
+//     [Prices] and [PriceCard].
 //   - tiers: the ranking of tiers, highest first.
-//   - llm_proxy: has allowed_models. See [AllowedModels].
+//   - llm_proxy: see [AllowedModels] and [LLMProxy].
 //   - api_keys: enables the verification of end users' API keys, and may list their hashes. See
 //     [APIKeys].
 //   - customers: enables customer records. See [Customers].

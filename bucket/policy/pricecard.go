@@ -34,8 +34,13 @@ type PriceCard struct {
 	// Cache has the prices of input tokens that were read from the provider's cache or written to it.
 	// CacheWrite1h defaults to CacheWrite, and the others to the price of InputTokens.
 	Cache map[string]int64 `json:",omitempty"`
+	// Media has the prices of tokens that are not text, such as audio_input. Its keys are image, audio or
+	// video, followed by _input, _cache_read or _output. They default to the prices of text.
+	Media map[string]int64 `json:",omitempty"`
+	// Tools has the fee for one use of each hosted tool, such as web_search, in billionths of the currency.
+	Tools map[string]int64 `json:",omitempty"`
 	// Above has the cards for prompts longer than the given number of tokens. They apply to the
-	// whole call, and have only Units and Cache.
+	// whole call, and have no Above or ServiceTiers themselves.
 	Above map[int64]PriceCard `json:",omitempty"`
 	// ServiceTiers has cards by the provider's service tier. They have no ServiceTiers themselves.
 	ServiceTiers map[string]PriceCard `json:",omitempty"`
@@ -62,6 +67,18 @@ func (c *PriceCard) validate(where string, priced func(unit string) bool, report
 			report(fmt.Sprintf("%scache: unknown field %s: want %s", where, quoted(kind), listed(cacheKinds[:])))
 		}
 	}
+	for _, kind := range slices.Sorted(maps.Keys(c.Media)) {
+		amount("media: "+kind, c.Media[kind])
+		if !slices.Contains(mediaKinds, kind) {
+			report(fmt.Sprintf("%smedia: unknown field %s: want %s", where, quoted(kind), listed(mediaKinds)))
+		}
+	}
+	for _, tool := range slices.Sorted(maps.Keys(c.Tools)) {
+		amount("tools: "+tool, c.Tools[tool])
+	}
+	if len(c.Tools) > maxTools {
+		report(fmt.Sprintf("%s%d tools, want at most %d", where, len(c.Tools), maxTools))
+	}
 	if len(c.Cache)+len(c.Above) > 0 && !priced(InputTokens) {
 		report(where + "cache and above refer to the unit input_tokens, which has no price: add one")
 	}
@@ -74,7 +91,7 @@ func (c *PriceCard) validate(where string, priced func(unit string) bool, report
 		case tokens < 1:
 			report(where + "want a prompt length of at least 1")
 		case len(above.Above)+len(above.ServiceTiers) > 0:
-			report(where + "want only units and cache here: put above inside a service tier instead")
+			report(where + "want only units, cache, media and tools here: put above inside a service tier instead")
 		default:
 			above.validate(where, priced, report)
 		}
@@ -98,6 +115,8 @@ type step struct {
 	above  int64                  // the step applies to longer prompts; the first step to all
 	prices []int64                // in the order of the priced units
 	cache  [len(cacheKinds)]int64 // -1 if there is no price
+
+	media, tools map[string]int64
 }
 
 // schedule compiles the card for a service tier. base has the base prices of units. c may be nil.
@@ -121,6 +140,8 @@ func (c *PriceCard) schedule(units []string, base []int64, tierName string) sche
 // with returns a copy of s with the prices that c sets.
 func (s step) with(units []string, c PriceCard) step {
 	s.prices = slices.Clone(s.prices)
+	s.media = overlaid(s.media, c.Media)
+	s.tools = overlaid(s.tools, c.Tools)
 	for i, unit := range units {
 		if price, ok := c.Units[unit]; ok {
 			s.prices[i] = price
@@ -149,10 +170,17 @@ func (s schedule) sum(units []string, served *Served, tokens func(unit string) i
 		lo, carry = bits.Add64(lo, l, 0)
 		hi, _ = bits.Add64(hi, h, carry)
 	}
+	var media mediaShare
+	if served.Extras != nil {
+		media = at.addExtras(served.Extras, add)
+	}
 	for i, unit := range units {
 		left := tokens(unit)
+		if served.Extras != nil {
+			left = max(left-media.of(unit), 0)
+		}
 		if served.CacheRead|served.CacheWrite != 0 && unit == InputTokens {
-			parts := [...]int64{served.CacheRead, served.CacheWrite - served.CacheWrite1h, served.CacheWrite1h}
+			parts := [...]int64{served.CacheRead - media.cacheRead, served.CacheWrite - served.CacheWrite1h, served.CacheWrite1h}
 			if at.cache[2] < 0 {
 				parts[1], parts[2] = served.CacheWrite, 0
 			}

@@ -114,14 +114,14 @@ func TestManyPrices(t *testing.T) {
 func TestInvalidPriceCards(t *testing.T) {
 	for card, want := range map[string]string{
 		"input_tokens: 1, cache: {reads: 1}":                           `did you mean "read"?`,
-		"input_tokens: 1, caches: {read: 1}":                           "Only cache, above and service_tiers",
+		"input_tokens: 1, caches: {read: 1}":                           "Only cache, media, tools, above and service_tiers",
 		"input_tokens: 1, cache: {}":                                   "empty: add prices",
 		"tokens: 1, cache: {read: 1}":                                  "input_tokens, which has no price",
 		"input_tokens: 1, above: {0: {input_tokens: 2}}":               "above zero",
 		"input_tokens: 1, above: {1k: {input_token: 2}}":               "no base price",
 		"input_tokens: 1, above: {1k: 2}":                              "want prices by unit",
 		"a: 1, input_tokens: 1, above: {1k: {a: 2}, 1000: {a: 3}}":     "twice",
-		"a: 1, input_tokens: 1, above: {1k: {above: {2k: {a: 2}}}}":    "only units and cache",
+		"a: 1, input_tokens: 1, above: {1k: {above: {2k: {a: 2}}}}":    "only units, cache, media and tools",
 		"a: 1, service_tiers: {flex: {service_tiers: {fast: {a: 2}}}}": "can't be nested",
 	} {
 		_, err := policy.Parse("f", []byte("{version: 1, policies: {}, prices: {default: {"+card+"}}}"))

@@ -83,7 +83,7 @@ func (r *pricer) add(pattern string, prices, fallback map[string]int64) *priceLi
 		template.base[i] = price
 	}
 	tiers := []string{""}
-	if card, ok := r.prices.Cards[pattern]; ok {
+	if card, ok := r.prices.cardOf(pattern); ok {
 		template.card = &card
 		if len(card.ServiceTiers) > 0 {
 			template.tiers, tiers = map[string]*priceList{}, append(tiers, slices.Sorted(maps.Keys(card.ServiceTiers))...)
@@ -165,7 +165,7 @@ func (r *pricer) usedPrice(name uint32, used map[string]int64, served *Served) (
 		}
 		return tokens
 	})
-	return price, reported
+	return price, reported || (served.Extras != nil && price > 0)
 }
 
 // cost returns the request's price. p is one of the policies that decide the request.

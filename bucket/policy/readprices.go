@@ -73,7 +73,7 @@ func (r *reader) pricesOf(n *yaml.Node, pattern string, nodes map[[2]string]*yam
 	card := r.priceCard(n, where, 0, func(unit *yaml.Node) { nodes[[2]string{pattern, unit.Value}] = unit })
 	units := card.Units
 	card.Units = nil
-	if len(card.Cache)+len(card.Above)+len(card.ServiceTiers) > 0 {
+	if len(card.Cache)+len(card.Media)+len(card.Tools)+len(card.Above)+len(card.ServiceTiers) > 0 {
 		if r.Prices.Cards == nil {
 			r.Prices.Cards = map[string]PriceCard{}
 		}
@@ -82,10 +82,16 @@ func (r *reader) pricesOf(n *yaml.Node, pattern string, nodes map[[2]string]*yam
 	return units
 }
 
-var cacheGrammar = grammar{name: "cache", fields: []string{"read", "write", "write_1h"}}
+var (
+	cacheGrammar = grammar{name: "cache", fields: []string{"read", "write", "write_1h"}}
+	mediaGrammar = grammar{name: "media", fields: []string{
+		"image_input", "image_cache_read", "image_output", "audio_input", "audio_cache_read", "audio_output",
+		"video_input", "video_cache_read", "video_output",
+	}}
+)
 
-// priceCard reads prices by unit, and the fields cache, above and service_tiers. These are mappings, so
-// units of the same names remain possible. found is called with the name of each unit.
+// priceCard reads prices by unit, and the fields cache, media, tools, above and service_tiers. These are
+// mappings, so units of the same names remain possible. found is called with the name of each unit.
 func (r *reader) priceCard(n *yaml.Node, where string, depth int, found func(unit *yaml.Node)) PriceCard {
 	const want = "prices by unit, such as {input_tokens: 3, output_tokens: 15}"
 	card := PriceCard{Units: map[string]int64{}}
@@ -114,15 +120,15 @@ func (r *reader) priceCard(n *yaml.Node, where string, depth int, found func(uni
 			r.errorf(value, "%sempty: add prices, or remove the field", inner)
 		case name.Value == "cache":
 			r.recordWord(name, "price.cache", name.Value)
-			card.Cache = map[string]int64{}
-			m := r.mapping(value, inner, cacheGrammar)
-			for _, kind := range cacheGrammar.fields {
-				if v := m.values[kind]; v != nil {
-					card.Cache[kind] = r.price(v, inner+kind+": ")
-				}
-			}
+			card.Cache = r.pricesByField(value, inner, cacheGrammar)
+		case name.Value == "media":
+			r.recordWord(name, "price.media", name.Value)
+			card.Media = r.pricesByField(value, inner, mediaGrammar)
+		case name.Value == "tools":
+			r.recordWord(name, "price.tools", name.Value)
+			card.Tools = r.fees(value, inner)
 		case depth == 2:
-			r.errorf(name, "%swant only units and cache here", where)
+			r.errorf(name, "%swant only units, cache, media and tools here", where)
 		case name.Value == "above":
 			r.recordWord(name, "price.above", name.Value)
 			card.Above = nestedCards(r, value, inner, depth, func(tokens *yaml.Node) int64 {
@@ -135,11 +141,39 @@ func (r *reader) priceCard(n *yaml.Node, where string, depth int, found func(uni
 				return tier.Value
 			})
 		default:
-			r.errorf(value, "%sfound a mapping: want a price per million, such as 0.25. Only cache, above and "+
-				"service_tiers take a mapping", inner)
+			r.errorf(value, "%sfound a mapping: want a price per million, such as 0.25. Only cache, media, tools, "+
+				"above and service_tiers take a mapping", inner)
 		}
 	}
 	return card
+}
+
+// pricesByField reads a mapping of prices whose names are fixed.
+func (r *reader) pricesByField(n *yaml.Node, where string, g grammar) map[string]int64 {
+	prices := map[string]int64{}
+	m := r.mapping(n, where, g)
+	for _, name := range g.fields {
+		if v := m.values[name]; v != nil {
+			prices[name] = r.price(v, where+name+": ")
+		}
+	}
+	return prices
+}
+
+// fees reads the fees of tools. Any name is valid, because providers keep adding tools.
+func (r *reader) fees(n *yaml.Node, where string) map[string]int64 {
+	fees := map[string]int64{}
+	for i := 0; i+1 < len(n.Content); i += 2 {
+		name, value := n.Content[i], n.Content[i+1]
+		if !r.expectName(name, where) || !r.expect(value, yaml.ScalarNode, where, "the fee for one use, such as 0.01") {
+			continue
+		}
+		if _, duplicate := fees[name.Value]; duplicate {
+			r.errorf(name, "%s%s appears twice: remove one", where, quoted(name.Value))
+		}
+		fees[name.Value] = r.price(value, where+shortened(name.Value)+": ")
+	}
+	return fees
 }
 
 // nestedCards reads a mapping of cards. key parses the mapping's keys.

@@ -22,6 +22,8 @@ type Served struct {
 	// PromptTokens is the prompt length that is compared with PriceCard.Above. Default: the usage
 	// of InputTokens.
 	PromptTokens int64 `json:"prompt_tokens,omitempty"`
+	// Extras has the call's media tokens and its uses of hosted tools, if any.
+	Extras *Extras `json:"extras,omitempty"`
 }
 
 // MaxServedBytes bounds the Model and the ServiceTier of Served.
@@ -45,7 +47,7 @@ func (s *Served) Validate(used map[string]int64) error {
 		return fmt.Errorf("%w: served: cache_read and cache_write total %d, but must be included in input_tokens, "+
 			"which is %d", ErrInvalid, s.CacheRead+s.CacheWrite, input)
 	}
-	return nil
+	return s.Extras.validate()
 }
 
 type servedKey struct{}

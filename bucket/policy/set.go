@@ -52,6 +52,8 @@ type Definition struct {
 	Policies []Policy
 	// AllowedModels restricts the models at the daemon's LLM proxy. If it is nil, all are allowed.
 	AllowedModels *AllowedModels
+	// LLMProxy has the other settings of that proxy.
+	LLMProxy LLMProxy
 }
 
 // NewSet is shorthand for Definition{Policies: policies}.Set().
@@ -205,6 +207,7 @@ func (s *Set) compile(d Definition) {
 	s.def = Definition{
 		Attributes: d.Attributes, APIKeys: d.APIKeys, Units: d.Units, Prices: d.Prices, Exempt: d.Exempt, Tiers: d.Tiers,
 		AllowedModels: d.AllowedModels,
+		LLMProxy:      d.LLMProxy,
 		Customers:     d.Customers,
 	}
 	s.match, s.redisKeys = newMatcher(s.sorted), redisPatternsOf(s.sorted)

@@ -23,8 +23,8 @@ func policyImportPricesCommand() *cobra.Command {
 yourself, and writes the section "prices" to stdout.
 
 Prices per token and per request are imported, including those for cache reads and
-writes, long prompts and service tiers. Skipped models and other prices, such as those
-for audio or web search, are listed on stderr.
+writes, long prompts, service tiers, fast mode, images and audio, and the fees of
+searches. Skipped models and other prices, such as those per second, are listed on stderr.
 
 Models keep LiteLLM's names, such as gemini/NAME. If your requests use the provider's
 own names, give --provider: it selects that provider's models and removes the prefix.

@@ -3,11 +3,12 @@ package overview
 // A Gap is a limit that is configured, but does not apply to the requests that the cluster receives.
 type Gap struct {
 	// Kind is "attribute" if the policy needs one that no caller sends, "unit" if one is never charged,
-	// "tier" if requests have an unknown one, or "in_flight" if a concurrency limit gets only plain checks.
+	// "tier" if requests have an unknown one, "in_flight" if a concurrency limit gets only plain checks, or
+	// "price" if calls have usage without a price.
 	Kind string `json:"kind"`
-	// Policy is empty for a tier.
+	// Policy is empty for a tier or a price.
 	Policy string `json:"policy,omitempty"`
-	// Name is that of the attribute, unit or tier.
+	// Name is that of the attribute, unit, tier or price.
 	Name   string `json:"name,omitempty"`
 	Fact   string `json:"fact"`
 	Remedy string `json:"remedy"`

@@ -79,6 +79,7 @@ func proxyFlags(t *testing.T, upstream, credentialFile string, more ...string) [
 	return append([]string{
 		"--policy", file(t, "limits.yaml", proxyPolicies), "--deadline", "5s", "--log-level", "debug",
 		"--llm-proxy", "127.0.0.1:0", "--llm-upstream", "ai=" + upstream, "--llm-credential-file", "ai=" + credentialFile,
+		"--llm-shutdown-delay", "0s",
 	}, more...)
 }
 

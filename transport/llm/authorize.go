@@ -1,10 +1,9 @@
 package llm
 
 import (
-	"bytes"
 	"net/http"
 
-	"github.com/tidwall/gjson"
+	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
 // An Intent is what a call asks of the provider. See Options.Authorize.
@@ -15,6 +14,12 @@ type Intent struct {
 	// Deferred reports that the result must be fetched with a later request, because the call sets
 	// background and does not stream.
 	Deferred bool
+	// Background reports that the provider runs the call independently of the connection.
+	Background bool
+	// Expected has the service tier that the call asks for, and a count of 1 for each medium and hosted tool.
+	Expected policy.Served
+	// Body is the decompressed body, or nil if the endpoint takes no prompt. It must not be modified.
+	Body []byte
 }
 
 // refuse returns the rejection of a request that the options do not permit, or nil.
@@ -40,27 +45,16 @@ func (o *Options) refuse(r *http.Request, pr *parsedRequest) *rejection {
 }
 
 func (pr *parsedRequest) intent() Intent {
-	in := Intent{Deferred: pr.background && !pr.stream}
-	if pr.model != "" || !pr.tokenless {
-		in.Models = []string{pr.model}
-	}
-	for _, at := range pr.modelLists {
-		for _, item := range gjson.ParseBytes(pr.body[at.begin:at.end]).Array() {
-			if item.Type == gjson.String {
-				in.Models = append(in.Models, item.Str)
-			}
-			item.ForEach(func(key, value gjson.Result) bool {
-				if key.Str == "model" && value.Type == gjson.String {
-					in.Models = append(in.Models, value.Str)
-				}
-				return true
-			})
+	in := Intent{Body: pr.body}
+	if pr.tokenless {
+		if model := modelInPath(pr.route, pr.api); model != "" {
+			in.Models = []string{model}
 		}
+		return in
 	}
+	in.Models = append([]string{pr.model}, pr.requested.models...)
+	in.Background = pr.background
+	in.Deferred = pr.background && !pr.stream
+	in.Expected = pr.requested.served()
 	return in
-}
-
-// mayNameModel reports whether JSON text can have a field "model". It saves parsing most lists of tools.
-func mayNameModel(text []byte) bool {
-	return bytes.Contains(text, []byte(`"model"`)) || bytes.Contains(text, []byte(`\u006`))
 }

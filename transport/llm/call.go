@@ -33,6 +33,7 @@ type call struct {
 	id          string         // the reservation's original ID, or "" if there is none
 	slot        *inflight.Slot // renews the reservation during the call; may be nil
 	requestID   string         // the idempotency key from Options.ID
+	tenant      uint64         // see tenantOf
 	input       estimate
 	known       int64            // the input tokens that were reserved in full
 	reserved    map[string]int64 // by unit, before any extension

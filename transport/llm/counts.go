@@ -25,6 +25,18 @@ const (
 	total                          // of input and output
 	breakdown                      // a part of other counts that has no price of its own
 	unknown                        // the largest token count with an unknown name
+
+	// Media are parts of the counts above. Each has three: its input, the cached part of that, and its output.
+	imageInput
+	_
+	imageOutput
+	audioInput
+	_
+	audioOutput
+	videoInput
+	_
+	_
+
 	numCounts
 )
 

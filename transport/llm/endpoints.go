@@ -212,8 +212,21 @@ func meteringOf(r *http.Request, route string) Metering {
 }
 
 // unlimitedSuffixes are the path suffixes of requests that no limit counts.
-var unlimitedSuffixes = strings.Fields(`/count_tokens /input_tokens :countTokens /count-tokens /tokenize /detokenize
-	/moderations /files /uploads /parts /batches`)
+var unlimitedSuffixes = strings.Fields(`/files /uploads /parts /batches`)
+
+// promptSuffixes are the path suffixes of endpoints that take a prompt, but use no tokens.
+var promptSuffixes = strings.Fields(`/count_tokens /input_tokens :countTokens :computeTokens /count-tokens
+	/count-tokens:rawPredict /tokenize /detokenize /moderations`)
+
+// hasPrompt reports whether the body of a request that uses no tokens is read, because it may name a model
+// or stored objects.
+func hasPrompt(route string) bool {
+	return isConversation(route) ||
+		slices.ContainsFunc(promptSuffixes, func(end string) bool { return strings.HasSuffix(route, end) })
+}
+
+// isConversation reports whether a route stores items in one of OpenAI's conversations.
+func isConversation(route string) bool { return strings.Contains(route+"/", "/conversations/") }
 
 // countsAsRequest reports whether limits of requests apply to an endpoint that is not Metered.
 func countsAsRequest(r *http.Request, route string) bool {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"log/slog"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -26,6 +25,7 @@ type meter struct {
 	draining       atomic.Int64 // number of responses being drained
 	rejectsOptions upstreamSet
 	ratios         ratios
+	cacheShares    cacheShares
 	statedUnits    atomic.Pointer[[]string] // the units in which the Limiter accepts costs; see reserveKnown
 	warnedUnits    sync.Map                 // units of limits that calls do not report
 	failures       atomic.Uint64
@@ -120,8 +120,8 @@ func (m *meter) undecided(c *call, err error) *rejection {
 			"err", err, "sent", !invalid && !c.opt.FailClosed, "failures", n)
 	}
 	switch missing, isMissing := errors.AsType[*policy.MissingKeyError](err); {
-	case isMissing && c.parsed.tokenless && slices.Equal(missing.Attributes, []string{"model"}):
-		return nil // a request without tokens need not name a model
+	case c.mayOmitKey(err):
+		return nil
 	case isMissing:
 		text := "The request has no " + strings.Join(missing.Attributes, " or ") + ", by which its limits are counted."
 		return reject(c.parsed.api, http.StatusBadRequest, text, 0)

@@ -26,9 +26,8 @@ const (
 // Options configures a Transport or a Gateway. The zero value works. The functions are called
 // concurrently.
 //
-// POST requests with a body are limited, except those that count tokens, moderate, upload files or
-// create batches. If the endpoint is Free or Unmetered (see Classify), a request counts without
-// tokens.
+// POST requests with a body are limited, except those that upload files or create batches. If the
+// endpoint is Free or Unmetered (see Classify), a request counts without tokens.
 type Options struct {
 	// Policy names the policy to apply. Default: all policies that match the attributes.
 	Policy string
@@ -83,8 +82,8 @@ type Options struct {
 	ReadOn int
 	// ReadOnTimeout is how long a response is drained at most. Default: 10 minutes.
 	ReadOnTimeout time.Duration
-	// MaxBody is the maximum size of a request body in bytes, including multipart forms. The body
-	// is held in memory while it is sent. Default: 32 MiB.
+	// MaxBody is the maximum size of a request body in bytes, including multipart forms, after
+	// decompression. The body is held in memory while it is sent. Default: 32 MiB.
 	MaxBody int64
 	// Life is how long a call's concurrency slot stays taken if this process dies. While the
 	// process runs, the slot is renewed until the call ends. The maximum is one hour. Default: 30

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"net/http"
 	"strings"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
 const (
@@ -17,6 +19,8 @@ const (
 // An outcome is what a call is charged.
 type outcome struct {
 	used      map[string]int64
+	cached    int64 // the part of the input that is charged as read from the cache
+	extras    *policy.Extras
 	estimated bool
 	noEffect  bool // the call had no effect, and clients will retry it
 	failed    bool // the backend has failed
@@ -46,6 +50,14 @@ func (c *call) outcomeLocked(broken bool) outcome {
 	if rest := resp.unattributed(&u); rest > 0 && !c.parsed.generates() { // without output, the whole total is input
 		u.Input, u.Partial = u.Input+rest, false
 	}
+	if resp.hasTimings && u.Form != LlamaCpp && max(c.parsed.prompts, c.parsed.candidates) > 1 && u.Input > 0 {
+		// At its OpenAI-compatible endpoints, llama.cpp reports the usage of only one of several answers.
+		if c.parsed.prompts > 1 {
+			u.Input = max(u.Input, c.input.tokens)
+		}
+		u.Output = u.generated()
+		return c.charge(u, true)
+	}
 	// No prompt has 0 tokens. Gemini omits an output of 0, and other APIs state it or have a total.
 	hasOutput := u.Output > 0 ||
 		u.textBytes == 0 && (resp.hasOutput || resp.sum[total] > 0 || u.Form == Gemini) || !c.parsed.generates()
@@ -54,29 +66,47 @@ func (c *call) outcomeLocked(broken bool) outcome {
 		if !resp.hasServerInput {
 			c.meter.ratios.learn(c.parsed.model, &c.parsed.prompt, u.Input)
 		}
-		return outcome{used: c.amounts(u)}
+		if c.parsed.generates() {
+			c.meter.cacheShares.learn(c.tenant, &u)
+		}
+		return c.charge(u, false)
 	}
+	hasInput := u.Input > 0
 	u = c.estimated(u, complete)
 	if c.stopped && !complete && c.parsed.generates() {
-		return outcome{used: c.atLeastReserved(u), estimated: true}
+		u = c.atLeastReserved(u, hasInput)
 	}
-	return outcome{used: c.amounts(u), estimated: true}
+	if !hasInput && c.parsed.generates() && c.parsed.impliedMedium() == 0 {
+		u.CachedInput = c.meter.cacheShares.of(c.tenant, u.Input)
+	}
+	return c.charge(u, true)
 }
 
-// atLeastReserved returns the charge for a call that its caller has stopped. What was seen is not enough:
-// reasoning is not streamed, so a caller could avoid its price by disconnecting before the usage.
-func (c *call) atLeastReserved(u Usage) map[string]int64 {
+// charge returns the outcome of a call that has used u.
+func (c *call) charge(u Usage, estimated bool) outcome {
+	return outcome{
+		used: c.amounts(u), cached: u.CachedInput, extras: c.reader.state.extras(u, &c.parsed), estimated: estimated,
+	}
+}
+
+// atLeastReserved returns the usage of a call that its caller has stopped. The output that was seen is not
+// enough: reasoning is not streamed, so a caller could avoid its price by disconnecting before the usage.
+// hasInput reports that the provider has counted the input, which then stands.
+func (c *call) atLeastReserved(u Usage, hasInput bool) Usage {
 	u.Output = max(u.Output, c.expectedOutput())
-	if c.opt.inputUnit() != c.opt.outputUnit() {
+	if !hasInput && c.opt.inputUnit() != c.opt.outputUnit() {
 		u.Input = max(u.Input, c.known+c.reservedBeyondKnown())
 	}
-	used := c.amounts(u)
-	for _, unit := range c.units {
-		if unit.class&outputClass != 0 {
-			used[unit.name] = max(used[unit.name], c.reserved[unit.name])
+	if c.reserved[c.opt.outputUnit()] > 0 {
+		return u
+	}
+	for _, unit := range c.units { // only a total shows the reserved output
+		if unit.class == totalClass {
+			beyondInput := c.reserved[unit.name] - max(u.Input, c.known)
+			u.Output = max(u.Output, min(beyondInput, cmp.Or(c.parsed.maxOutput, beyondInput)))
 		}
 	}
-	return used
+	return u
 }
 
 // estimated fills the gaps of a usage with what is known about the request and the response.

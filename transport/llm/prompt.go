@@ -12,6 +12,7 @@ type prompt struct {
 	// hasHiddenInput reports that the provider adds input that the request does not show, such as a
 	// stored conversation or search results.
 	hasHiddenInput bool
+	hasAudio       bool
 }
 
 // medium is a kind of attachment.
@@ -95,7 +96,7 @@ func (p *prompt) addString(name []byte, s jsonString, in *attachments) {
 		}
 		if isBase64(s) {
 			if kind := mediumOf(name); kind == image || kind == audio {
-				p.media += mediaTokens[kind]
+				p.attach(attachments{inline: 1}, kind)
 			} else {
 				in.inline, in.size = in.inline+1, in.size+int64(s.size)/4*3
 			}
@@ -157,6 +158,7 @@ func (p *prompt) endObject(name []byte, own attachments, in *attachments) {
 
 // attach counts inline attachments. A text file is text.
 func (p *prompt) attach(a attachments, kind medium) {
+	p.hasAudio = p.hasAudio || kind == audio
 	switch kind {
 	case textFile:
 		p.text += a.size

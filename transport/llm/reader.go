@@ -1,5 +1,7 @@
 package llm
 
+import "github.com/drossel-dev/drossel/bucket/policy"
+
 // A Reader extracts the usage from an API response, which may be streamed and gzip-compressed.
 // Write the response body to it in chunks of any size. It detects the format itself.
 //
@@ -21,6 +23,22 @@ func (r *Reader) Write(p []byte) (int, error) {
 
 // Usage returns what is known so far.
 func (r *Reader) Usage() Usage { return r.state.usage() }
+
+// Settlement returns what to settle for the usage so far: the tokens in those of the units that calls
+// report, and the argument of policy.WithServed.
+func (r *Reader) Settlement(units []string) (used map[string]int64, served policy.Served) {
+	var defaults Options
+	u := r.Usage()
+	used = make(map[string]int64, len(units))
+	for _, unit := range units {
+		if class := defaults.classOf(unit); class != 0 {
+			used[unit] = class.of(&u)
+		}
+	}
+	served = defaults.served(u, used)
+	served.Extras = r.state.extras(u, new(parsedRequest))
+	return used, served
+}
 
 // Close ends the input and releases the gzip decoder, if any. Afterwards Usage covers everything
 // that was written. Close always returns nil.

@@ -124,7 +124,8 @@ func TestBadRequests(t *testing.T) {
 		"an escaped one": {`{"model": "small", "m\u006fdel": "large"}`, "", http.StatusBadRequest},
 		"too deep":       {strings.Repeat("[", 900), "", http.StatusBadRequest},
 		"too large":      {`{"model": "` + strings.Repeat("a", large) + `"}`, "", http.StatusRequestEntityTooLarge},
-		"compressed":     {"x", "gzip", http.StatusUnsupportedMediaType},
+		"compressed":     {"x", "compress", http.StatusUnsupportedMediaType},
+		"corrupt":        {"x", "gzip", http.StatusBadRequest},
 		"no form":        {"x", "", http.StatusBadRequest}, // although all say that they have one
 	} {
 		for kind, open := range doors {

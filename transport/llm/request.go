@@ -22,8 +22,9 @@ type parsedRequest struct {
 	route     string // the normalized path
 	model     string
 	twoModels bool
-	tokenless bool // the request uses no tokens, so its body is not read
-	body      []byte
+	tokenless bool   // the request uses no tokens
+	body      []byte // without its Content-Encoding; nil if it was not read
+	encoded   []byte // the body as it was sent, if it has a Content-Encoding and is signed
 	prompt    prompt
 	// maxOutput is the client's limit on generated tokens, or 0 if it sets none.
 	maxOutput int64
@@ -32,8 +33,10 @@ type parsedRequest struct {
 	options gjson.Result
 	signed  bool // has an AWS signature, so the body must not be changed
 
-	background bool   // the provider runs the call independently of the connection
-	modelLists []span // fields of the body that may name further models
+	background bool // the provider runs the call independently of the connection
+	requested  requestedExtras
+	// prompts is the number of separate prompts, and candidates that of the answers to each.
+	prompts, candidates int64
 }
 
 // maxModelName is the maximum length of a model name, in bytes. A Bedrock ARN can be this long.
@@ -44,17 +47,24 @@ const maxModelName = 2048
 func parseRequest(r *http.Request, metering Metering, maxBody int64) (pr parsedRequest, status int, reason string) {
 	pr.route = headers.Path(r.URL.EscapedPath())
 	pr.api = apiOf(pr.route)
-	if pr.tokenless = metering != Metered; pr.tokenless {
+	if pr.tokenless = metering != Metered; pr.tokenless && !hasPrompt(pr.route) {
 		pr.model = modelInPath(pr.route, pr.api)
 		return pr, 0, ""
 	}
 	pr.signed = strings.HasPrefix(r.Header.Get("Authorization"), "AWS4-")
-	if encoding := r.Header.Get("Content-Encoding"); encoding != "" && !strings.EqualFold(encoding, "identity") {
-		return pr, http.StatusUnsupportedMediaType,
-			"The body of the request is compressed, so its model cannot be read: send it without Content-Encoding."
-	}
 	if pr.body, status, reason = readRequestBody(r, maxBody); status != 0 {
 		return pr, status, reason
+	}
+	if codings := r.Header["Content-Encoding"]; len(codings) > 0 {
+		if pr.signed {
+			pr.encoded = pr.body
+		}
+		if pr.body, status, reason = decompress(pr.body, codings, maxBody); status != 0 {
+			return pr, status, reason
+		}
+	}
+	if pr.tokenless && isConversation(pr.route) { // it names no model
+		return pr, 0, ""
 	}
 	if boundary := formBoundary(r.Header.Get("Content-Type"), pr.body); boundary != "" {
 		reason = pr.readForm(boundary)
@@ -71,6 +81,7 @@ func parseRequest(r *http.Request, metering Metering, maxBody int64) (pr parsedR
 	case len(pr.model) > maxModelName:
 		reason = fmt.Sprintf("The name of the model is longer than %d bytes.", maxModelName)
 	default:
+		pr.requested.addImplied(&pr)
 		return pr, 0, ""
 	}
 	return pr, http.StatusBadRequest, reason
@@ -88,7 +99,7 @@ func readRequestBody(r *http.Request, maxBody int64) (body []byte, status int, r
 	_, isTooLarge := errors.AsType[*http.MaxBytesError](err)
 	switch {
 	case isTooLarge, max(r.ContentLength, int64(len(body))) > maxBody:
-		return nil, http.StatusRequestEntityTooLarge, "The body of the request is too large."
+		return nil, http.StatusRequestEntityTooLarge, tooLarge
 	case err != nil:
 		return nil, http.StatusBadRequest, "The body of the request ended too early."
 	}
@@ -120,9 +131,7 @@ func (pr *parsedRequest) readJSON() (problem string) {
 			pr.options = value()
 			pr.options.Index = at.begin
 		case key == "background":
-			pr.background = pr.body[at.begin] == 't'
-		case key == "models", key == "fallbacks", key == "tools" && mayNameModel(pr.body[at.begin:at.end]):
-			pr.modelLists = append(pr.modelLists, at)
+			pr.background = pr.background || value().Bool()
 		case key == "prompt" && pr.body[at.begin] == '[':
 			if list := value(); list.Get("0").Type != gjson.Number { // a list of token IDs is one prompt
 				prompts = max(prompts, list.Get("#").Int())
@@ -133,6 +142,7 @@ func (pr *parsedRequest) readJSON() (problem string) {
 			config := value()
 			candidates = max(candidates, config.Get("candidateCount").Int(), config.Get("candidate_count").Int())
 		}
+		pr.requested.readField(pr.api, key, value)
 		for i, f := range fields {
 			if top, inner, nested := strings.Cut(f, "."); top == key && nested {
 				limits.add(i, value().Get(inner).Int())
@@ -145,6 +155,11 @@ func (pr *parsedRequest) readJSON() (problem string) {
 		return "The body of the request is not valid JSON in UTF-8."
 	}
 	pr.prompt = w.prompt
+	pr.prompts = prompts
+	pr.candidates = candidates
+	for _, at := range w.itemTools {
+		pr.requested.readList(pr.api, gjson.ParseBytes(pr.body[at.begin:at.end]))
+	}
 	if !limits.isLifted {
 		candidates = min(candidates, bucket.MaxTokens/prompts) * prompts
 		pr.maxOutput = min(limits.largest, bucket.MaxTokens/candidates) * candidates

@@ -177,7 +177,7 @@ func TestModelInPath(t *testing.T) {
 // TestNotLimited: what uses no tokens passes as it is.
 func TestNotLimited(t *testing.T) {
 	for _, c := range [][2]string{
-		{"GET", "/v1/models"}, {"POST", "/v1/messages/count_tokens"}, {"POST", "/v1/files"}, {"POST", "/v1beta/models/g:countTokens"}, {"DELETE", "/v1/x"},
+		{"GET", "/v1/models"}, {"POST", "/v1/files"}, {"DELETE", "/v1/x"},
 		{"POST", "/skip"},
 	} {
 		for name, open := range doors {

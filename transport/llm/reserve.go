@@ -2,7 +2,9 @@ package llm
 
 import (
 	"context"
+	"errors"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -16,6 +18,7 @@ import (
 func (c *call) reserve(ctx context.Context) *rejection {
 	req := c.reservation()
 	c.requestID = req.ID
+	c.tenant = tenantOf(req.Attributes)
 	ratio := 1.0
 	if req.ID == "" { // idempotent attempts must state the same costs, or they are charged again
 		ratio = c.meter.ratios.of(c.parsed.model)
@@ -29,6 +32,10 @@ func (c *call) reserve(ctx context.Context) *rejection {
 		c.input.lowerBound = 1
 	}
 	r, err := c.reserveWhatFits(ctx, req)
+	if c.mayOmitKey(err) {
+		req.SkipMissing = true // the policies that need no model still apply
+		r, err = c.reserveWhatFits(ctx, req)
+	}
 	err = undecided.Err(&r.Decision, err)
 	reserved, late := r, false
 	if err == nil && r.Allowed && r.ID != "" {
@@ -69,6 +76,12 @@ func (c *call) reserve(ctx context.Context) *rejection {
 		}()
 	}
 	return rejected
+}
+
+// mayOmitKey reports whether err only asks for the model of a request without tokens, which need not name one.
+func (c *call) mayOmitKey(err error) bool {
+	missing, ok := errors.AsType[*policy.MissingKeyError](err)
+	return ok && c.parsed.tokenless && slices.Equal(missing.Attributes, []string{"model"})
 }
 
 // reservation returns the request to the Limiter, without costs.

@@ -26,6 +26,17 @@ const (
 	tierName
 	speedName
 	audioSeconds
+	modalityEntry // its count is the offset among the counts of a medium
+
+	// The roles from here on are those of toolUses.
+	outputItem
+	outputItemDetail
+	searchCount
+	searchContext
+	blockType
+	searchQuery
+	groundingSource
+	groundingCount
 )
 
 // responseFields maps JSON paths to their meaning.
@@ -46,6 +57,7 @@ var responseFields = func() map[string]field {
 	}
 	for _, u := range usagePaths {
 		all[u] = field{role: usageObject}
+		addMediaFields(all, u)
 		for name, c := range countNames {
 			all[u+"."+name] = field{usageCount, c}
 		}
@@ -57,6 +69,7 @@ var responseFields = func() map[string]field {
 			all[u+"iterations."+name] = field{iterationCount, c}
 		}
 	}
+	addToolFields(all)
 	return all
 }()
 
@@ -108,6 +121,10 @@ type responseState struct {
 
 	hasFinishReason bool    // the model has finished, although the usage may still follow
 	completions     *counts // llama.cpp: the sum of the finished completions, or nil
+
+	modality   modality
+	tools      toolUses
+	hasTimings bool // the server is llama.cpp
 
 	isStream   bool         // the response consists of several events
 	events     int          // number of finished events
@@ -216,6 +233,8 @@ func (s *responseState) onToken(tok tokenKind, path, value []byte) {
 		if tok == tokLiteral && len(path) > s.usagePathLen && isUnknownCount(path[s.usagePathLen:]) {
 			n, _ := parseCount(value)
 			s.cur[unknown] = max(s.cur[unknown], n)
+		} else if tok == tokLiteral && len(path) > s.usagePathLen {
+			s.tools.onUsage(path[s.usagePathLen:], value)
 		}
 	case tok == tokString:
 		s.onString(path, value)
@@ -234,6 +253,10 @@ func (s *responseState) onToken(tok tokenKind, path, value []byte) {
 // onField handles a token at one of the paths in responseFields.
 func (s *responseState) onField(f field, tok tokenKind, path, value []byte) {
 	switch {
+	case f.role >= outputItem:
+		s.tools.onField(f.role, tok, path, value)
+	case f.role == modalityEntry:
+		s.modality.onToken(tok, value, f.count, &s.cur)
 	case f.role == usageObject && tok == tokObjectStart:
 		s.usagePathLen = len(path)
 	case f.role == usageObject && tok == tokObjectEnd:
@@ -271,6 +294,9 @@ func (s *responseState) onNumber(f field, n int64) {
 
 // onTopLevel handles the outermost value. The [DONE] marker parses as an array with one literal.
 func (s *responseState) onTopLevel(tok tokenKind, value []byte) {
+	if tok == tokObjectEnd {
+		s.tools.endObject()
+	}
 	switch {
 	case tok == tokArrayStart:
 		s.isStream = true // Gemini's streamed array, or [DONE] within a stream
@@ -378,6 +404,10 @@ func (s *responseState) onType(value []byte) {
 		s.defaultForm(OpenAIResponses)
 	}
 	switch string(value) {
+	case "response.output_item.added":
+		s.tools.announcesItem = true
+	case "response.output_item.done":
+		s.tools.addsItem = true
 	case "interaction.created":
 		s.defaultForm(GeminiInteractions)
 	case "message", "message_start":
@@ -395,6 +425,8 @@ func (s *responseState) onObject(path []byte) {
 	case "choices":
 		s.event.hasChoice = true
 		s.defaultForm(OpenAIChat)
+	case "timings":
+		s.hasTimings = true
 	case "candidates":
 		s.defaultForm(Gemini)
 	case "error", "response.error":

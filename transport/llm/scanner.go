@@ -17,6 +17,7 @@ const (
 	tokArrayEnd
 	tokString  // truncated to maxValue
 	tokLiteral // a number, true, false or null
+	tokElement // a string in an array, truncated to maxValue
 )
 
 // A tokenHandler receives the tokens of a scanner. A path is the field names leading to the token,
@@ -47,6 +48,7 @@ type scanner struct {
 	n        int // bytes in value
 	state    scanState
 	isNamed  bool // a colon was just read, so the next token is a field's value
+	isLoose  bool // the last token was a string that is a field name or an element
 	inArray  bool // inside a top-level array
 	consumer func([]byte)
 }
@@ -97,6 +99,7 @@ func (s *scanner) readString(p []byte) int {
 		}
 		s.keep(p[:i])
 		s.state, s.consumer = betweenTokens, nil
+		s.isLoose = !s.isNamed
 		if s.isNamed {
 			s.emit(tokString)
 		} // otherwise it may be a field name, if a colon follows
@@ -123,7 +126,14 @@ func (s *scanner) readLiteral(p []byte) int {
 }
 
 func (s *scanner) readBetween(p []byte) {
-	switch c := p[0]; c {
+	c := p[0]
+	if s.isLoose && c > ' ' {
+		s.isLoose = false
+		if c == ',' || c == ']' {
+			s.emit(tokElement)
+		}
+	}
+	switch c {
 	case ' ', '\t', '\r', '\n':
 	case '"':
 		s.n, s.state = 0, inString

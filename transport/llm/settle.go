@@ -86,7 +86,11 @@ func (c *call) settle(out outcome, abandoned bool, done Call) {
 					ctx = policy.AsEstimate(ctx)
 				}
 				used := c.counted(out.used)
-				_, done.Err = c.lim.Settle(policy.WithServed(ctx, c.opt.served(done.Usage, used)), id, used)
+				charged := done.Usage
+				charged.CachedInput = out.cached
+				served := c.opt.served(charged, used)
+				served.Extras = out.extras
+				_, done.Err = c.lim.Settle(policy.WithServed(ctx, served), id, used)
 			}
 		})
 	}

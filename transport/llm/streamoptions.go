@@ -76,12 +76,17 @@ func mentionsOptions(body []byte) bool { return bytes.Contains(body, []byte("str
 // Reader can decode.
 func (c *call) prepare(r *http.Request, withUsage bool) {
 	r.Header = r.Header.Clone()
-	if c.parsed.tokenless {
+	if c.parsed.body == nil {
 		return
 	}
 	body := c.parsed.body
 	if withUsage {
 		body = c.parsed.withUsage()
+	}
+	if c.parsed.encoded != nil {
+		body = c.parsed.encoded
+	} else {
+		delete(r.Header, "Content-Encoding")
 	}
 	setBody(r, body)
 	switch gzip, others := acceptedEncodings(r.Header.Values("Accept-Encoding")); {

@@ -194,7 +194,7 @@ func (w goneWriter) Header() http.Header     { return w.header }
 func (goneWriter) WriteHeader(int)           {}
 func (goneWriter) Write([]byte) (int, error) { return 0, context.Canceled }
 
-func TestCancelledCallPaysForReservedInput(t *testing.T) {
+func TestCancelledCallPaysForReportedInput(t *testing.T) {
 	charged := func(usage string) int64 {
 		done := make(chan llm.Call, 1)
 		g := &llm.Gateway{Limiter: limitedBy(t, "p: {key: [], limits: {in_flight: 1, input_tokens: 9k/day}}")}
@@ -205,7 +205,7 @@ func TestCancelledCallPaysForReservedInput(t *testing.T) {
 		return (<-done).Used[llm.InputTokens]
 	}
 	reserved, less, more := charged(""), charged(`"input_tokens":3`), charged(`"input_tokens":5000`)
-	if reserved < 900 || less != reserved || more != 5000 {
+	if reserved < 900 || less != 3 || more != 5000 {
 		t.Errorf("charged %d without a report, %d for 3 reported tokens, and %d for 5,000", reserved, less, more)
 	}
 }

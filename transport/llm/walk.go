@@ -20,6 +20,8 @@ type walker struct {
 	// onTopField is called with the span of each top-level name, including its quotes, and of its
 	// value.
 	onTopField func(name, value span)
+	// itemTools are the lists of tools in the items of a top-level list, where OpenAI accepts them too.
+	itemTools []span
 }
 
 type span struct{ begin, end int }
@@ -111,7 +113,12 @@ func (w *walker) field(in *attachments) bool {
 	w.pos++
 	if w.depth > 1 {
 		w.prompt.addText(name)
-		return w.value(name.raw, in)
+		begin := w.pos
+		ok = w.value(name.raw, in)
+		if w.depth == 3 && name.is("tools") {
+			w.itemTools = append(w.itemTools, span{begin, w.pos})
+		}
+		return ok
 	}
 	w.next()
 	begin, before := w.pos, w.prompt
@@ -156,6 +163,15 @@ type jsonString struct {
 	raw  []byte // between the quotes
 	size int    // in UTF-8, without escapes
 	wide int    // the non-ASCII bytes among them
+}
+
+// is reports whether s is text, with or without escapes.
+func (s jsonString) is(text string) bool {
+	if s.size == len(s.raw) || s.size != len(text) {
+		return string(s.raw) == text
+	}
+	plain, _ := strconv.Unquote(`"` + string(s.raw) + `"`)
+	return plain == text
 }
 
 // text reads a string from its opening quote.

@@ -8,10 +8,14 @@
 //	identity.go  authenticates the customer, independently of all policies
 //	route.go     selects the upstream, and checks the path and the query
 //	models.go    restricts calls and model lists to the customer's models
+//	stored.go    restricts the objects that the provider stores to their owners
+//	authorize.go applies both to the body, and refuses usage without a price
 //	llm.Gateway  reserves tokens, and later settles what the response reports
 //	forward.go   replaces the customer's key with the credential, and filters headers
 //	timeouts.go  bounds the waits for the provider
 //	mask.go      removes the credential from the response body
+//
+// A background call is settled later, by background.go.
 //
 // It does not listen or define flags (package server does), translate between APIs, or route
 // between models.

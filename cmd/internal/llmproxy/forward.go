@@ -79,24 +79,37 @@ type forwarder struct {
 	transport http.RoundTripper
 	headers   []string
 	log       *slog.Logger
+	buffers   bufferPool
 }
 
-// newForwarder returns a handler for requests whose URL is already the provider's.
-func newForwarder(u *Upstream, transport http.RoundTripper, moreHeaders []string, log *slog.Logger) http.Handler {
-	f := &forwarder{u, transport, slices.Clone(requestHeaders), log}
+func newForwarder(u *Upstream, transport http.RoundTripper, moreHeaders []string, log *slog.Logger) *forwarder {
+	f := &forwarder{Upstream: u, transport: transport, headers: slices.Clone(requestHeaders), log: log}
 	for _, name := range moreHeaders {
 		f.headers = append(f.headers, http.CanonicalHeaderKey(name))
 	}
+	return f
+}
+
+// handler returns a handler for requests whose URL is already the provider's.
+func (f *forwarder) handler() http.Handler {
 	return &httputil.ReverseProxy{
-		Rewrite: f.rewrite, Transport: f, ErrorHandler: f.fail, BufferPool: new(bufferPool),
-		ModifyResponse: filterModelList,
+		Rewrite: f.rewrite, Transport: f, ErrorHandler: f.fail, BufferPool: &f.buffers,
+		ModifyResponse: f.modifyResponse,
 		ErrorLog:       slog.NewLogLogger(slog.DiscardHandler, slog.LevelWarn), // its messages can quote the provider
 	}
+}
+
+func (f *forwarder) modifyResponse(res *http.Response) error {
+	ex, scratch := exchangeOf(res.Request.Context()), f.buffers.Get()
+	defer f.buffers.Put(scratch)
+	ex.ids.SealResponse(res, ex.maySeal, scratch)
+	return filterModelList(res)
 }
 
 // rewrite removes the headers and trailers that the provider must not see.
 func (f *forwarder) rewrite(r *httputil.ProxyRequest) {
 	ex := exchangeOf(r.In.Context())
+	ex.openBody(r.Out)
 	r.Out.Trailer = nil
 	for name, values := range r.Out.Header {
 		if !isListed(f.headers, name) || slices.ContainsFunc(values, ex.revealedBy) {

@@ -99,8 +99,8 @@ func TestSlashInModelName(t *testing.T) {
 	}
 }
 
-func TestBackgroundCalls(t *testing.T) {
-	r := newRig(t, tenantLimits)
+func TestBackgroundCallsBeforeFinalizing(t *testing.T) {
+	r := newRig(t, tenantLimits, func(c *Config) { c.Finalized = func() bool { return false } })
 	expect := func(status int, body string) {
 		t.Helper()
 		if w := r.post("/ai/v1/responses", body); w.Code != status {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/storedid"
 	"github.com/drossel-dev/drossel/transport/headers"
 	"github.com/drossel-dev/drossel/transport/llm"
 )
@@ -29,6 +30,13 @@ type Config struct {
 	Keys      Keys
 	Limiter   llm.Limiter
 	Logger    *slog.Logger
+
+	// Secret seals the IDs of the objects that providers store. All nodes need the same.
+	Secret []byte
+	// Finalized, if set, reports whether all nodes can open sealed IDs. Until then, none are sealed.
+	Finalized func() bool
+	// Dir, if set, keeps the running background calls across a restart.
+	Dir string
 
 	// Policy names the policy that applies. By default all matching policies do.
 	Policy string
@@ -68,6 +76,9 @@ type Proxy struct {
 	metrics      metrics
 	proxyWarning headers.ProxyWarning
 	usageCache   usageCache
+	idKey        *storedid.Key
+	background   *follower
+	left         []*backgroundCall // by an earlier process, until Resume
 
 	closing   context.Context // the parent of all requests' contexts
 	cancelAll context.CancelFunc
@@ -80,8 +91,10 @@ type Proxy struct {
 // A target is an upstream with the handlers that lead to it.
 type target struct {
 	*Upstream
-	gateway *llm.Gateway
-	handler http.Handler
+	gateway   *llm.Gateway
+	handler   http.Handler
+	forwarder *forwarder
+	count     func(llm.Call) // adds a settled call to the metrics
 }
 
 // An exchange is the state of one request, which its context carries through llm.Gateway.
@@ -90,6 +103,13 @@ type exchange struct {
 	outcome     outcome // empty until the request is forwarded or refused
 	models      allowedModels
 	filtersList bool // the response is a list of models, not all of which the customer may use
+
+	proxy      *Proxy
+	ids        storedid.Exchange
+	openedBody []byte          // the body with the provider's IDs, if that differs
+	bodyLen    int64           // of the original of openedBody
+	background *backgroundCall // nil for other calls
+	isFollowed bool            // the follower settles the call
 }
 
 type exchangeKey struct{}
@@ -106,6 +126,9 @@ func New(cfg Config) *Proxy {
 		Advice: "if policies or API keys use addresses, set --trusted-networks to include the proxy, and " +
 			"--llm-client-ip-header if it does not write X-Forwarded-For",
 	}
+	p.idKey = storedid.NewKey(cfg.Secret)
+	p.background = newFollower(&p.cfg, p.targets)
+	p.left = p.background.store.load()
 	limiter := authenticated{cfg.Limiter, cfg.Keys}
 	for _, u := range cfg.Upstreams {
 		t := &target{Upstream: u, gateway: &llm.Gateway{Limiter: limiter, Options: llm.Options{
@@ -113,10 +136,20 @@ func New(cfg Config) *Proxy {
 			ReadOn: cfg.ReadOn, ReadOnTimeout: cfg.ReadOnTimeout, ReserveMaxTokens: cfg.ReserveMaxTokens,
 			Authorize:  u.authorize,
 			Attributes: func(r *http.Request) map[string]string { return p.attributes(u, exchangeOf(r.Context())) },
-			Done:       p.metrics.addUpstream(u.Name),
 		}}}
+		t.count = p.metrics.addUpstream(u.Name)
+		t.gateway.Done = func(c llm.Call) {
+			if !exchangeOf(c.Request.Context()).isFollowed {
+				t.count(c)
+			}
+		}
+		if routes := u.sharedRoutes(); routes != nil {
+			cfg.Logger.Warn("tenants share the objects at routes in --llm-allow, such as files and batches: each can "+
+				"read and change those of the others; remove the routes unless your tenants trust each other", "routes", routes)
+		}
 		timed := &timedTransport{p.transport, cfg.Timeouts, cfg.Logger.With("upstream", u.Name)}
-		t.handler = t.gateway.Handler(newForwarder(u, timed, cfg.ForwardHeaders, cfg.Logger))
+		t.forwarder = newForwarder(u, timed, cfg.ForwardHeaders, cfg.Logger)
+		t.handler = t.gateway.Handler(t.forwarder.handler())
 		p.targets[u.Name] = t
 	}
 	return p
@@ -170,7 +203,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if t == nil {
 		name = "" // metric labels must not come from a client
 	}
-	ex, out := new(exchange), &responseWriter{ResponseWriter: w, control: http.NewResponseController(w)}
+	ex, out := &exchange{proxy: p}, &responseWriter{ResponseWriter: w, control: http.NewResponseController(w)}
 	defer func() {
 		out.extendDeadline() // for the end of the response, which the server writes
 		p.metrics.count(name, ex.outcome, out.status)
@@ -208,11 +241,15 @@ func (p *Proxy) serve(w *responseWriter, r *http.Request, t *target, path string
 	if t == nil {
 		return p.unknownUpstream()
 	}
-	to, denied := t.resolve(r, path, &ex.customer)
+	set := p.cfg.Keys.Policies()
+	ex.ids = storedid.Exchange{
+		Key: p.idKey, Owner: ex.objectOwner(), Path: path, RefuseUnknown: set.LLMProxy().RefuseUnknownIDs, IsShared: t.shares,
+	}
+	to, denied := t.resolve(r, path, ex)
 	if denied != nil {
 		return denied
 	}
-	if denied := ex.restrictModels(p.cfg.Keys.Policies(), r, to); denied != nil {
+	if denied := ex.restrictModels(set, r, to); denied != nil {
 		return denied
 	}
 	if r.ContentLength != 0 { // the server clears the deadline at the end of the body
@@ -244,6 +281,7 @@ func (p *Proxy) Drain(ctx context.Context) (err error) {
 	for _, t := range p.targets {
 		err = cmp.Or(t.gateway.Wait(ctx), err)
 	}
+	p.background.stop(ctx)
 	return err
 }
 

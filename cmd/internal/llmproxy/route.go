@@ -31,25 +31,27 @@ func (p *Proxy) unknownUpstream() *refusal {
 
 // resolve returns the provider's URL for a request whose path, after the prefix, is rest. Scheme and
 // host are always the upstream's.
-func (u *Upstream) resolve(r *http.Request, rest string, c *customer) (*url.URL, *refusal) {
+func (u *Upstream) resolve(r *http.Request, rest string, ex *exchange) (*url.URL, *refusal) {
+	rest, isOwnCall, denied := ex.openPath(r.Method, rest)
 	switch {
 	case r.URL.Host != "" || r.Method == http.MethodConnect:
 		return nil, badRequest("This is not a forward proxy. Set it as the base URL of your SDK.")
+	case denied != nil:
+		return nil, denied
 	case !isPlainPath(rest, ""):
 		return nil, badRequest("The path has " + notPlain + ".")
-	case c.revealedBy(rest):
+	case ex.revealedBy(rest):
 		return nil, badRequest("The path contains the API key. Send the key in a header.")
 	}
 	to := &url.URL{Scheme: u.url.Scheme, Host: u.url.Host, Path: u.url.Path + rest}
 	if hasEncodedSlash(r.URL.RawPath) && !u.keepModelSlashes(r, to) {
 		return nil, badRequest("The path has an encoded slash outside the name of a model.")
 	}
-	if why := whyRefused(r, to); why != "" && !u.allows(r.Method, rest) {
-		return nil, &refusal{http.StatusForbidden, refused,
-			"This proxy does not forward the request, because " + why + ". Its operator can allow the route."}
+	isOwnCall = isOwnCall && !isWebSocket(r.Header)
+	if why := whyRefused(r, to); why != "" && !isOwnCall && !u.allows(r.Method, rest) {
+		return nil, forbidden(notForwarded + why + ". Its operator can allow the route.")
 	}
-	var denied *refusal
-	to.RawQuery, denied = cleanQuery(r.URL.RawQuery, c)
+	to.RawQuery, denied = cleanQuery(r.URL.RawQuery, ex)
 	return to, denied
 }
 
@@ -102,26 +104,12 @@ func (u *Upstream) keepModelSlashes(r *http.Request, to *url.URL) bool {
 		(decoded.Metering == llm.Unknown || decoded == llm.Endpoint{Metering: llm.Free} && r.Method == http.MethodGet)
 }
 
-// authorize implements llm.Options.Authorize.
-func (u *Upstream) authorize(r *http.Request, in llm.Intent) (reason string) {
-	for _, model := range in.Models {
-		if !exchangeOf(r.Context()).models.contain(model) {
-			return modelRefusal(model)
-		}
-	}
-	if in.Deferred && !u.allows(http.MethodGet, strings.TrimPrefix(r.URL.Path, u.url.Path)+"/resp_id") {
-		return "This proxy does not forward the request, because the result of a background call cannot be fetched " +
-			"through it. Remove background, or set stream."
-	}
-	return ""
-}
-
 // systemParameters override the method or the account, or change the response so that its usage cannot
 // be read. Google's APIs have more, which start with $.
 var systemParameters = []string{"alt", "fields", "callback", "userproject", "_method"}
 
 // cleanQuery returns a query without keys. It refuses system parameters.
-func cleanQuery(raw string, c *customer) (string, *refusal) {
+func cleanQuery(raw string, ex *exchange) (string, *refusal) {
 	if raw == "" {
 		return "", nil
 	}
@@ -131,13 +119,14 @@ func cleanQuery(raw string, c *customer) (string, *refusal) {
 	}
 	for name, values := range query {
 		switch lower := strings.ToLower(name); {
-		case isKeyParameter(lower), c.revealedBy(name), slices.ContainsFunc(values, c.revealedBy):
+		case isKeyParameter(lower), ex.revealedBy(name), slices.ContainsFunc(values, ex.revealedBy):
 			delete(query, name)
 		case lower == "alt" && !slices.ContainsFunc(values, isUnreadableFormat):
 		case strings.HasPrefix(lower, "$"), slices.Contains(systemParameters, lower):
 			return "", badRequest(fmt.Sprintf("This proxy does not forward the query parameter %.40q.", name))
 		}
 	}
+	ex.openCursors(query)
 	return query.Encode(), nil
 }
 

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/transport/headers"
+
+	"github.com/drossel-dev/drossel/cmd/internal/storedid"
 )
 
 // bystander starts a second mock server, which fails the test if it gets a request.
@@ -170,7 +172,7 @@ func FuzzResolve(f *testing.F) {
 			return
 		}
 		_, rest := splitPrefix(from.Path)
-		to, no := u.resolve(&http.Request{Method: "GET", URL: from}, rest, new(customer))
+		to, no := u.resolve(&http.Request{Method: "GET", URL: from}, rest, &exchange{ids: storedid.Exchange{Key: storedid.NewKey(nil)}})
 		if no != nil {
 			return
 		}

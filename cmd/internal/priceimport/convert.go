@@ -24,6 +24,7 @@ type model struct {
 var (
 	// tokenPrice matches a kind of price, with an optional threshold and an optional service tier.
 	tokenPrice = regexp.MustCompile(`^(input_cost_per_token|output_cost_per_token|cache_read_input_token_cost|` +
+		`(?:in|out)put_cost_per_(?:image|audio|video)_token|cache_read_input_(?:image|audio|video)_token_cost|` +
 		`cache_creation_input_token_cost(?:_above_1hr)?)(?:_above_([1-9]\d{0,8}k?)_tokens)?` +
 		`(?:_(flex|priority|batches|balanced|fast|ultrafast))?$`)
 	// aboutMoney matches the other fields that affect a bill.
@@ -54,6 +55,8 @@ func convert(e entry) (m *model, skip string) {
 			set(&m.card, strings.TrimSuffix(match[3], "es"), threshold(match[2], e), match[1], price)
 		case field == "input_cost_per_request" && ok && price > 0:
 			m.card.Units = with(m.card.Units, policy.Requests, price)
+		case setFee(&m.card, e, field):
+		case field == modifiers && hasOnlyFastMode(e):
 		case !isFree(e[field]) && !repeats(e, field):
 			m.ignored = append(m.ignored, field)
 		}
@@ -61,9 +64,8 @@ func convert(e entry) (m *model, skip string) {
 	prices := m.card.Units
 	_, hasInput := prices[policy.InputTokens]
 	_, hasOutput := prices[outputTokens]
-	if image, ok := perMillion(e["output_cost_per_image_token"]); ok && hasInput && prices[outputTokens] == 0 {
-		prices[outputTokens], hasOutput = image, true // all its output is images
-		m.ignored = slices.DeleteFunc(m.ignored, func(f string) bool { return f == "output_cost_per_image_token" })
+	if media := max(m.card.Media["image_output"], m.card.Media["audio_output"]); media > 0 && hasInput && prices[outputTokens] == 0 {
+		prices[outputTokens], hasOutput = media, true // none of its output is text
 	}
 	allFree := prices[policy.InputTokens]+prices[outputTokens]+prices[policy.Requests] == 0
 	switch {
@@ -82,6 +84,7 @@ func convert(e entry) (m *model, skip string) {
 	if hasPriority && !hasFast && (providerOf(e) == "openai" || providerOf(e) == "azure") {
 		m.card.ServiceTiers["fast"] = priority
 	}
+	addFastMode(&m.card, e)
 	return m, ""
 }
 
@@ -94,7 +97,7 @@ func flattened(e entry) entry {
 	}
 	flat := maps.Clone(e)
 	maps.DeleteFunc(flat, func(field string, _ any) bool {
-		return field == "tiered_pricing" || tokenPrice.MatchString(field)
+		return field == "tiered_pricing" || (tokenPrice.MatchString(field) && !mediumName.MatchString(field))
 	})
 	for _, item := range table {
 		row, _ := item.(map[string]any)
@@ -166,6 +169,8 @@ func set(c *policy.PriceCard, tier string, above int64, kind string, price int64
 		c.Above = with(c.Above, above, inner)
 	case units[kind] != "":
 		c.Units = with(c.Units, units[kind], price)
+	case cache[kind] == "":
+		c.Media = with(c.Media, mediaKind(kind), price)
 	default:
 		c.Cache = with(c.Cache, cache[kind], price)
 	}
@@ -202,8 +207,6 @@ func isFree(value any) bool {
 // sameAs maps the price fields of special tokens to the field whose price Drossel charges for them.
 var sameAs = map[string]string{
 	"output_cost_per_reasoning_token": "output_cost_per_token",
-	"input_cost_per_audio_token":      "input_cost_per_token",
-	"input_cost_per_image_token":      "input_cost_per_token",
 	"input_cost_per_token_cache_hit":  "cache_read_input_token_cost",
 }
 

@@ -31,11 +31,12 @@ prices:
   "acme/ranges": {input_tokens: 1, output_tokens: 5, above: {32k: {input_tokens: 2, output_tokens: 9}}}
   "acme/search": {input_tokens: 0, output_tokens: 1, requests: 5000}
   "large-1": {input_tokens: 3, output_tokens: 15, cache: {read: 0.3, write: 3.75, write_1h: 6}, ` +
+	`media: {audio_input: 40}, tools: {web_search_low: 0.01}, ` +
 	`above: {200k: {input_tokens: 6, cache: {write_1h: 12}}}, service_tiers: {batch: {input_tokens: 1.5}, ` +
 	`fast: {input_tokens: 5, above: {200k: {input_tokens: 10}}}, priority: {input_tokens: 5, above: {200k: {input_tokens: 10}}}}} ` +
-	`# not imported: input_cost_per_audio_token, search_context_cost_per_query
+	`# not imported: search_context_cost_per_query
   "local/free": {input_tokens: 0, output_tokens: 0}
-  "painter": {input_tokens: 5, output_tokens: 40}
+  "painter": {input_tokens: 5, output_tokens: 40, media: {image_output: 40}}
   "xai/long": {input_tokens: 1, output_tokens: 2, above: {127999: {output_tokens: 4}}}
   default: {requests: 0}
 `
@@ -55,7 +56,7 @@ func TestImport(t *testing.T) {
 		for _, names := range res.Skipped {
 			skipped = append(skipped, names...)
 		}
-		if slices.Sort(skipped); !slices.Equal(skipped, []string{"acme/*/reserved", "listener", "negative", "speaker"}) || len(res.Ignored) != 2 {
+		if slices.Sort(skipped); !slices.Equal(skipped, []string{"acme/*/reserved", "listener", "negative", "speaker"}) || len(res.Ignored) != 1 {
 			t.Errorf("skipped %q, ignored %q", res.Skipped, res.Ignored)
 		}
 	}
@@ -112,4 +113,25 @@ func FuzzImport(f *testing.F) {
 			t.Fatalf("%v, %v:\n%s", err, wrong, res.YAML)
 		}
 	})
+}
+
+func TestMediaToolsAndFastMode(t *testing.T) {
+	const search = `"search_context_cost_per_query": {"search_context_size_medium": 0.035`
+	for fields, want := range map[string]string{
+		`"output_cost_per_audio_token": 8e-05, "cache_read_input_image_token_cost": 2e-06`: "media: {audio_output: 80, image_cache_read: 2}",
+		`"output_cost_per_image_token_flex": 1.5e-05`:                                      "service_tiers: {flex: {media: {image_output: 15}}}",
+		search + `, "search_context_size_high": 0.05}`:                                     "tools: {web_search: 0.035, web_search_high: 0.05}",
+		search + `}, "litellm_provider": "gemini"`:                                         "tools: {web_search_per_prompt: 0.035}",
+		search + `}, "litellm_provider": "gemini", "web_search_billing_unit": "per_query"`: "tools: {web_search: 0.035}",
+		`"file_search_cost_per_1k_calls": 2.5`:                                             "tools: {file_search: 0.0025}",
+		`"provider_specific_entry": {"fast": 6}`:                                           "service_tiers: {fast: {input_tokens: 6, output_tokens: 12}}",
+	} {
+		res, err := priceimport.Import([]byte(`{"m": {"input_cost_per_token": 1e-06, "output_cost_per_token": 2e-06, `+fields+"}}"), nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !strings.HasSuffix(string(res.YAML), "{input_tokens: 1, output_tokens: 2, "+want+"}\n") {
+			t.Errorf("%s: want %s in%s", fields, want, res.YAML)
+		}
+	}
 }

@@ -36,6 +36,12 @@ func flow(c policy.PriceCard) string {
 	if len(c.Cache) > 0 {
 		fields = append(fields, "cache: "+braces(amounts(c.Cache)))
 	}
+	if len(c.Media) > 0 {
+		fields = append(fields, "media: "+braces(amounts(c.Media)))
+	}
+	if len(c.Tools) > 0 {
+		fields = append(fields, "tools: "+braces(amounts(c.Tools)))
+	}
 	var above, tiers []string
 	for _, tokens := range slices.Sorted(maps.Keys(c.Above)) {
 		count := strconv.FormatInt(tokens, 10)

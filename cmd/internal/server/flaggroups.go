@@ -40,7 +40,8 @@ func organizeFlags(cmd *cobra.Command) {
 	cli.GroupFlags(cmd, "LLM proxy flags", "llm-proxy", "llm-upstream", "llm-credential-file",
 		"llm-credential-header", "llm-policy", "llm-allow", "llm-forward-header", "llm-identity-header",
 		"llm-client-ip-header", "llm-cors-origin", "llm-reserve-max-tokens", "llm-read-on", "llm-read-on-timeout",
-		"llm-connect-timeout", "llm-response-timeout", "llm-idle-timeout", "llm-drain-timeout", "llm-self-service")
+		"llm-connect-timeout", "llm-response-timeout", "llm-idle-timeout", "llm-shutdown-delay", "llm-drain-timeout",
+		"llm-self-service")
 	cli.GroupFlags(cmd, "Usage metering flags", "usage-sink", "usage-format", "usage-token-file", "usage-ca",
 		"usage-interval", "usage-dir", "usage-spool-bytes", "usage-when-full", "usage-max-waiting", "usage-retention",
 		"usage-history", "usage-history-bytes")

@@ -220,6 +220,9 @@ func (ls *listeners) serve() {
 // markStarted lets readiness checks pass once the node is ready, and starts the Redis server.
 func (ls *listeners) markStarted() {
 	ls.started.Store(true)
+	if ls.llmProxy != nil {
+		ls.llmProxy.Resume()
+	}
 	// Redis clients do not check health and reconnect immediately after a restart, so they are
 	// accepted only once the node can decide.
 	if ls.redis != nil {

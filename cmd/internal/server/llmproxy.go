@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -30,6 +31,7 @@ type llmFlags struct {
 	readOn            string
 	selfService       bool
 	drainTimeout      time.Duration
+	shutdownDelay     time.Duration
 	cfg               llmproxy.Config // completed by prepare and setUpLLMProxy
 }
 
@@ -72,6 +74,8 @@ func (f *llmFlags) addTo(flags *pflag.FlagSet) {
 		"how long to wait for an upstream's response to start, which without streaming is the whole call; 0 for no limit")
 	flags.DurationVar(&f.cfg.Timeouts.Idle, "llm-idle-timeout", 10*time.Minute,
 		"how long to wait for the next part of an upstream's response; 0 for no limit")
+	flags.DurationVar(&f.shutdownDelay, "llm-shutdown-delay", 5*time.Second,
+		"how long --llm-proxy accepts new calls after SIGTERM, until your load balancer notices that /readyz fails")
 	flags.DurationVar(&f.drainTimeout, "llm-drain-timeout", 10*time.Minute,
 		"how long calls through --llm-proxy may continue after SIGTERM; --drain-timeout starts afterwards")
 }
@@ -144,6 +148,7 @@ func (f *llmFlags) prepareCalls(add func(flag string, err error)) {
 			add(flag, fmt.Errorf("got %v, want 0s or more", d))
 		}
 	}
+	notNegative("--llm-shutdown-delay", f.shutdownDelay)
 	notNegative("--llm-drain-timeout", f.drainTimeout)
 	notNegative("--llm-connect-timeout", f.cfg.Timeouts.Connect)
 	notNegative("--llm-response-timeout", f.cfg.Timeouts.Response)
@@ -193,6 +198,13 @@ func (o *Options) setUpLLMProxy(ls *listeners, n *node.Node) error {
 	if o.llm.selfService {
 		cfg.SelfService = n
 	}
+	if o.dataDir != "" {
+		cfg.Dir = filepath.Join(o.dataDir, "llm")
+	}
+	if cfg.Secret, err = o.sealingSecret(cfg.Dir); err != nil {
+		return fmt.Errorf("--llm-proxy: %w", err)
+	}
+	cfg.Finalized = sealsIDs(n)
 	cfg.ApplyRecord = n.Customers().Identify
 	cfg.Keys, cfg.Limiter = n, ls.traces.Reservations(door.LLM, ls.counts[door.LLM].OfReservations(n))
 	cfg.Logger = o.node.Logger
@@ -217,6 +229,9 @@ func (o *Options) drainLLMProxy(ls *listeners) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), o.llm.drainTimeout)
 	defer cancel()
+	if ls.started.Load() {
+		time.Sleep(min(o.llm.shutdownDelay, o.llm.drainTimeout/2))
+	}
 	_ = ls.llmDrainer.Drain(ctx) // after a timeout the next call fails too, if calls are left
 	if ls.llmProxy.Drain(ctx) != nil {
 		o.node.Logger.Warn("calls to language models were cancelled, and settled with the usage seen so far; " +

@@ -28,11 +28,16 @@ version: 1 # of the file format
 units: [requests, input_tokens, output_tokens]
 
 # Prices per million tokens, by model. Replace them with your own. The most specific pattern wins. Unlisted models are
-# charged the `default`, so that nothing is free by mistake.
+# charged the `default`, which is the highest price, so that a missing or invented name gains nothing.
 prices:
   "small-*": {input_tokens: 0.2, output_tokens: 0.8}
-  "large-*": {input_tokens: 3, output_tokens: 15}
-  default: {input_tokens: 1, output_tokens: 5}
+  "large-*": {input_tokens: 3, output_tokens: 15} # to offer more, add media: {image_output: 40} or tools: {web_search: 0.01}
+  default: {input_tokens: 3, output_tokens: 15}
+
+# What drossel serve --llm-proxy refuses.
+llm_proxy:
+  refuse_unknown_ids: true # stored responses and files that the tenant has not created through the proxy
+  refuse_unpriced: true # generated images, audio, hosted tools and faster service tiers without a price above
 
 # Never limited, because a denied health check takes a healthy gateway out of service.
 exempt:
@@ -50,18 +55,25 @@ policies:
     limits:
       - {rate: 600/min, burst: 60}
 
-  # Tokens per customer and model. Input and output have separate limits, because they put a different load on the
-  # servers.
+  # Tokens per customer. Input and output have separate limits, because they put a different load on the servers.
+  # Some servers answer to any name, so add `model` to the key only if llm_proxy has allowed_models without a "*".
   tokens:
-    when: {model: present} # in every API: chat, responses, embeddings, Anthropic's messages, Gemini
-    key: [tenant, model] # each model has its own buckets
+    when: {route: "/*"} # in every API: chat, responses, embeddings, Anthropic's messages, Gemini
+    key: [tenant]
     on_missing: deny
     limits:
       - {name: in, unit: input_tokens, rate: 200k/min}
       - {name: out, unit: output_tokens, rate: 40k/min}
-      - {name: out-large, unit: output_tokens, rate: 5k/min, when: {model: "large-*"}} # a lower limit for large models
       - {name: calls, in_flight: 50} # concurrent requests; counts those that reserve tokens
     with: [spend] # the spend policy applies too
+
+  # A lower limit for every model that is not known to be small.
+  large-models:
+    when: {route: "/*", not: {model: "small-*"}}
+    key: [tenant]
+    on_missing: deny
+    limits:
+      - {name: out-large, unit: output_tokens, rate: 5k/min}
 
   # Spending per customer and calendar month, at the prices above. Both input and output count.
   spend:

@@ -13,12 +13,12 @@ cases:
       - {times: 61, expect: {allowed: 60}}
       - {at: 1s, times: 11, expect: {allowed: 10, policy: requests, retry_after: 100ms}}
 
-  - name: input tokens are limited per model
+  - name: input tokens are limited, whatever the model is called
     attributes: {tenant: acme, model: small-3, route: /v1/chat/completions}
     steps:
       - {costs: {input_tokens: 150k}, expect: {allowed: true}}
       - {costs: {input_tokens: 60k}, expect: {allowed: false, policy: tokens, limit: in, retry_after: 3s}}
-      - {attributes: {model: small-4}, costs: {input_tokens: 60k}, expect: {allowed: true}}
+      - {attributes: {model: small-4}, costs: {input_tokens: 60k}, expect: {allowed: false, limit: in}}
       - {at: 3s, costs: {input_tokens: 60k}, expect: {allowed: true, remaining: 0}}
 
   - name: tokens and money count in every API
@@ -28,7 +28,7 @@ cases:
       - {attributes: {route: /v1/messages}, costs: {input_tokens: 60k}, expect: {allowed: false, limit: in}}
       - {policy: spend, costs: {input_tokens: 99800k}, expect: {allowed: true}}
       - attributes: {route: "/v1beta/models/large-1:generateContent", model: large-1}
-        costs: {input_tokens: 60k}
+        costs: {input_tokens: 40k}
         expect: {allowed: false, policy: spend}
 
   - name: a large model has a lower output limit
@@ -36,7 +36,9 @@ cases:
     steps:
       - {attributes: {model: small-3}, costs: {output_tokens: 6000}, expect: {allowed: true}}
       - {attributes: {model: large-1}, costs: {output_tokens: 4000}, expect: {allowed: true}}
-      - {attributes: {model: large-1}, costs: {output_tokens: 2000}, expect: {allowed: false, policy: tokens, limit: out-large}}
+      - {attributes: {model: large-1}, costs: {output_tokens: 2000}, expect: {allowed: false, limit: out-large}}
+      - {attributes: {model: invented}, costs: {output_tokens: 2000}, expect: {allowed: false, limit: out-large}}
+      - {costs: {output_tokens: 2000}, expect: {allowed: false, limit: out-large}} # no model
 
   - name: output is charged at the end, by a second check that names the policy
     attributes: {tenant: acme, model: small-3, route: /v1/chat/completions}
@@ -52,7 +54,7 @@ cases:
       - {policy: spend, attributes: {model: small-3}, costs: {output_tokens: 100M}, expect: {allowed: true, remaining: 2320}}
       - {policy: spend, attributes: {model: large-1}, costs: {output_tokens: 10M}, expect: {allowed: true, remaining: 2170}}
       - {policy: spend, attributes: {model: large-1}, costs: {input_tokens: 20M}, expect: {allowed: true, remaining: 2110}}
-      - {policy: spend, attributes: {model: other}, costs: {output_tokens: 10M}, expect: {allowed: true, remaining: 2060}}
+      - {policy: spend, attributes: {model: other}, costs: {output_tokens: 10M}, expect: {allowed: true, remaining: 1960}}
 
   - name: the month ends in Berlin time, and spending beyond the quota is overage
     start: 2026-03-31T12:00:00Z

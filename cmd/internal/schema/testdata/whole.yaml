@@ -6,9 +6,11 @@ customers: {attribute: tenant}
 units: [requests, input_tokens, output_tokens]
 prices: {by: model, "large-*": {input_tokens: 3, output_tokens: "15.25"}, 7: {images: 40k, above: 2},
   long: {input_tokens: 3, cache: {read: 0.3, write: 3.75, write_1h: 6}, above: {200k: {input_tokens: 6, cache: {read: 0.6}}},
+    media: {image_output: 30}, tools: {web_search: 0.01},
     service_tiers: {flex: {input_tokens: 1.5, above: {128000: {input_tokens: 3}}}}},
   default: {input_tokens: 0.2, output_tokens: 0.0008}}
-llm_proxy: {allowed_models: {default: [], tiers: {paid: ["*"]}, tenants: {7: [small-1]}, users: {}, keys: {}}}
+llm_proxy: {refuse_unknown_ids: true, refuse_unpriced: false,
+  allowed_models: {default: [], tiers: {paid: ["*"]}, tenants: {7: [small-1]}, users: {}, keys: {}}}
 exempt:
   - {route: [/healthz, /readyz]}
   - {ip: [10.0.0.0/8, "::1"], debug: true, code: 7, weight: 1.5, day: 2026-01-01}

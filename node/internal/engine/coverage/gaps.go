@@ -24,6 +24,9 @@ func Suspects(reports map[string]Report) []Need {
 		for _, m := range r.Missed {
 			misses[m.Need] += m.Samples
 		}
+		for _, n := range r.Unpriced {
+			misses[n] = minMisses
+		}
 	}
 	maps.DeleteFunc(misses, func(_ Need, samples int) bool { return samples < minMisses })
 	return slices.SortedFunc(maps.Keys(misses), Need.compare)[:min(len(misses), maxReported)]
@@ -59,6 +62,8 @@ func describe(policies *policy.Set, n Need, attributes []string) overview.Gap {
 	case InFlight:
 		g.Fact = fmt.Sprintf("Policy %q has in_flight or protect, but gets only plain checks, which take no slot.", n.Policy)
 		g.Remedy = "Reserve and settle its requests, as the middleware and the LLM proxy do. Gateways cannot do that."
+	case Price:
+		describeUnpriced(&g)
 	case Tier:
 		g.Fact = fmt.Sprintf("Requests have the unknown tier %q, so they get the default limits. The policies have %s.",
 			n.Name, quoted(policies.TierLabels()))

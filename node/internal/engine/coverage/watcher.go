@@ -49,6 +49,7 @@ const (
 	Unit      Kind = "unit"      // a cost in a unit
 	Tier      Kind = "tier"      // the definition of a tier that requests have; it has no policy
 	InFlight  Kind = "in_flight" // reservations
+	Price     Kind = "price"     // a price for usage that calls have; it has no policy
 )
 
 // A Need is something without which a limit does not apply.
@@ -83,6 +84,7 @@ type Watcher struct {
 	tiers        []string // those that the policies name
 	unknownTiers int
 	arriving     map[string]*int64 // by attribute: until when it counts as sent
+	unpriced     map[Need]int64    // until when each is reported
 }
 
 // SetRules discards the evidence about earlier policies.
@@ -95,6 +97,7 @@ func (w *Watcher) SetRules(set *rules.Set) {
 		w.arriving = make(map[string]*int64)
 	}
 	w.conditional = nil
+	w.unpriced = nil
 	for _, name := range set.Policies.Names() {
 		if r, _ := set.Rule(name); len(r.Policy.When) > 0 && !r.Policy.Unlimited {
 			w.conditional = append(w.conditional, r)
@@ -178,6 +181,7 @@ type Report struct {
 	Missed     []Missed // the needs that the node has only seen missed
 	Met        []Need   // of those that it was asked about
 	Attributes []string // those that arrive
+	Unpriced   []Need   // not in Missed, where release 0.4 would take them for attributes
 }
 
 // Missed is a need with the number of samples that missed it.
@@ -197,6 +201,7 @@ func (w *Watcher) Report(suspects []Need) (r Report) {
 	}
 	slices.SortFunc(r.Missed, func(a, b Missed) int { return a.compare(b.Need) })
 	r.Missed = r.Missed[:min(len(r.Missed), maxReported)]
+	r.Unpriced = w.reportUnpriced()
 	for _, n := range suspects {
 		if w.isMet(n) {
 			r.Met = append(r.Met, n)

@@ -1,0 +1,69 @@
+package llmproxy
+
+import (
+	"bytes"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/llm"
+)
+
+const notForwarded = "This proxy does not forward the request, because "
+
+// authorize implements llm.Options.Authorize.
+func (u *Upstream) authorize(r *http.Request, in llm.Intent) (reason string) {
+	ex := exchangeOf(r.Context())
+	for _, model := range in.Models {
+		if !ex.models.contain(model) {
+			return modelRefusal(model)
+		}
+	}
+	opened, reason := ex.ids.OpenBody(in.Body)
+	if reason != "" {
+		return reason
+	}
+	if !bytes.Equal(opened, in.Body) {
+		ex.openedBody = opened
+		ex.bodyLen = int64(len(in.Body))
+	}
+	if fields := u.unpriced(r, ex, in); len(fields) > 0 {
+		return notForwarded + "it has no price for " + strings.Join(fields, " and ") + " with this model."
+	}
+	if in.Background {
+		return u.authorizeBackground(r, ex, in)
+	}
+	return ""
+}
+
+// unpriced returns the missing prices for which a call is refused.
+func (u *Upstream) unpriced(r *http.Request, ex *exchange, in llm.Intent) []string {
+	set := ex.proxy.cfg.Keys.Policies()
+	if in.Expected == (policy.Served{}) || !set.LLMProxy().RefuseUnpriced {
+		return nil
+	}
+	req := policy.Request{Attributes: ex.proxy.attributes(u, ex)}
+	req.Attributes["model"] = in.Models[0]
+	req.Attributes["route"] = r.URL.Path
+	return set.Unpriced(&req, in.Expected)
+}
+
+func (u *Upstream) authorizeBackground(r *http.Request, ex *exchange, in llm.Intent) (reason string) {
+	path := strings.TrimPrefix(r.URL.Path, u.url.Path)
+	if in.Deferred && !ex.maySeal() && !u.allows(http.MethodGet, path+"/resp_id") {
+		return notForwarded + "the result of a background call cannot be fetched through it. Remove background, or set stream."
+	}
+	if !ex.proxy.background.hasRoom(ex.ids.Owner) {
+		return notForwarded + "too many background calls are running. Wait for some to end, or cancel them."
+	}
+	query := url.Values{"api-version": r.URL.Query()["api-version"]} // Azure needs it
+	ex.background = &backgroundCall{
+		Upstream: u.Name, Path: path, Query: query.Encode(), Revision: r.Header.Get("Api-Revision"),
+		KeyHeader: ex.keyHeader, Owner: ex.ids.Owner,
+	}
+	if ex.keyHeader == "" {
+		ex.background.KeyHeader = usualKeyHeader(r)
+	}
+	return ""
+}

@@ -1,0 +1,100 @@
+package priceimport
+
+import (
+	"math"
+	"regexp"
+	"strings"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+var mediumName = regexp.MustCompile(`image|audio|video`)
+
+// mediaKind returns the key in PriceCard.Media for one of LiteLLM's prices of media tokens.
+func mediaKind(field string) string {
+	use, _, _ := strings.Cut(field, "_")
+	if use == "cache" {
+		use = "cache_read"
+	}
+	return mediumName.FindString(field) + "_" + use
+}
+
+// setFee stores the fee that a field has for a hosted tool, and reports whether it has one.
+func setFee(c *policy.PriceCard, e entry, field string) bool {
+	set := func(tool string, value any, uses float64) bool {
+		amount, ok := number(value)
+		fee := math.Round(amount / uses * policy.PriceScale)
+		if ok = ok && fee >= 0 && fee <= bucket.MaxTokens; ok {
+			c.Tools = with(c.Tools, tool, int64(fee))
+		}
+		return ok
+	}
+	switch field {
+	case "file_search_cost_per_1k_calls":
+		return set("file_search", e[field], 1000)
+	case "google_maps_grounding_cost_per_query":
+		return set("maps_search"+searchUnit(e), e[field], 1)
+	case "search_context_cost_per_query":
+		bySize, _ := e[field].(map[string]any)
+		usual, ok := number(bySize["search_context_size_medium"])
+		for _, size := range []string{"low", "high"} {
+			if fee, listed := number(bySize["search_context_size_"+size]); listed && fee != usual {
+				set("web_search_"+size, fee, 1)
+			}
+		}
+		return ok && set("web_search"+searchUnit(e), usual, 1)
+	}
+	return false
+}
+
+// searchUnit returns the suffix of a model's search fees. Gemini charges once for a prompt, unless the entry
+// says otherwise.
+func searchUnit(e entry) string {
+	unit, provider := e.text("web_search_billing_unit"), e.text("litellm_provider")
+	isGemini := provider == "gemini" || provider == "vertex_ai" || provider == "vertex_ai-language-models"
+	if unit == "per_prompt" || (unit == "" && isGemini) {
+		return "_per_prompt"
+	}
+	return ""
+}
+
+// modifiers is the field with the factors by which Anthropic's options multiply all prices of tokens.
+const modifiers = "provider_specific_entry"
+
+func fastFactor(e entry) (factor float64, ok bool) {
+	all, _ := e[modifiers].(map[string]any)
+	factor, ok = number(all["fast"])
+	return factor, ok && factor > 0
+}
+
+func hasOnlyFastMode(e entry) bool {
+	all, _ := e[modifiers].(map[string]any)
+	_, ok := fastFactor(e)
+	return ok && len(all) == 1
+}
+
+// addFastMode adds Anthropic's fast mode as a service tier.
+func addFastMode(c *policy.PriceCard, e entry) {
+	_, listed := c.ServiceTiers["fast"]
+	if factor, ok := fastFactor(e); ok && !listed {
+		c.ServiceTiers = with(c.ServiceTiers, "fast", scaled(*c, factor))
+	}
+}
+
+// scaled returns the prices of tokens in c, multiplied by a factor.
+func scaled(c policy.PriceCard, factor float64) policy.PriceCard {
+	scale := func(prices map[string]int64) (out map[string]int64) {
+		for name, price := range prices {
+			if name != policy.Requests {
+				out = with(out, name, int64(min(math.Round(float64(price)*factor), bucket.MaxTokens)))
+			}
+		}
+		return out
+	}
+	out := policy.PriceCard{Units: scale(c.Units), Cache: scale(c.Cache), Media: scale(c.Media)}
+	for tokens, above := range c.Above {
+		out.Above = with(out.Above, tokens, scaled(above, factor))
+	}
+	return out
+}

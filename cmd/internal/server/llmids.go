@@ -1,0 +1,82 @@
+package server
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/drossel-dev/drossel/cmd/internal/atomicfile"
+	"github.com/drossel-dev/drossel/cmd/internal/llmproxy"
+	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/secret"
+)
+
+// sealingSecret returns the secret with which the LLM proxy seals the IDs of stored objects. All nodes must
+// agree on it, and tenants must not know it. Without a cluster secret, only the providers' credentials are
+// both. What is derived from them is kept in dir, if there is one, so that they can be replaced.
+func (o *Options) sealingSecret(dir string) ([]byte, error) {
+	if len(o.node.Secret) > 0 {
+		set, err := secret.Parse(o.node.Secret)
+		if err != nil {
+			return nil, err
+		}
+		stable := set.BucketIDs() // a rotation keeps it
+		return stable[:], nil
+	}
+	file := filepath.Join(dir, "ids.key")
+	if dir != "" {
+		switch stored, err := os.ReadFile(file); {
+		case errors.Is(err, fs.ErrNotExist):
+		case err == nil && len(stored) != sha256.Size:
+			return nil, fmt.Errorf("%s is damaged: restore it, or delete it to derive it from the credentials again", file)
+		default:
+			return stored, err
+		}
+	}
+	derived := llmproxy.SecretOf(o.llm.cfg.Upstreams)
+	if derived == nil {
+		o.node.Logger.Warn("the LLM proxy has no secret, so a tenant who learns the ID of another's stored response " +
+			"can decode it; if your upstreams store responses, set --secret-file")
+	}
+	if derived == nil || dir == "" {
+		return derived, nil
+	}
+	err := os.MkdirAll(dir, 0o700)
+	if err == nil {
+		err = atomicfile.Write(file, func(w io.Writer) error {
+			_, err := w.Write(derived)
+			return err
+		})
+	}
+	if err != nil { // a full disk must not keep the node from starting
+		o.node.Logger.Warn("could not store the key of the LLM proxy; replacing a credential will end stored conversations",
+			"error", err)
+	}
+	return derived, nil
+}
+
+// sealsIDs returns a function that reports whether n's cluster has the version that seals IDs. It caches the
+// answer, because collecting the statistics is slow.
+func sealsIDs(n *node.Node) func() bool {
+	const version = 3
+	var mu sync.Mutex
+	var seals bool
+	var expires time.Time
+	return func() bool {
+		mu.Lock()
+		defer mu.Unlock()
+		if now := time.Now(); now.After(expires) {
+			expires = now.Add(10 * time.Millisecond)
+			if seals = n.Stats().ClusterVersion >= version; seals {
+				expires = now.Add(time.Second)
+			}
+		}
+		return seals
+	}
+}

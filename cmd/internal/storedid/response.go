@@ -1,0 +1,75 @@
+package storedid
+
+import (
+	"bytes"
+	"io"
+	"net/http"
+	"strconv"
+)
+
+// maxBuffered is the size up to which a response keeps its Content-Length, which saves system calls.
+const maxBuffered = 16 << 10
+
+// SealResponse replaces the body of a response that can have stored IDs. If maySeal reports false, it only
+// sets CallID and restores the IDs of the request. scratch is used for the first read, and not retained.
+func (e *Exchange) SealResponse(res *http.Response, maySeal func() bool, scratch []byte) {
+	fields, always := fieldsOfResponse(e.Path)
+	switch {
+	case res.StatusCode == http.StatusSwitchingProtocols:
+		return
+	case always, e.stores, fields != nil && len(e.sent) > 0:
+	case res.StatusCode >= http.StatusBadRequest && len(e.sent) > 0:
+		fields = errorFields
+	default:
+		return
+	}
+	seals := maySeal()
+	body := &sealedBody{ReadCloser: res.Body}
+	body.root = fields
+	body.replace = func(f *field, id string) string {
+		if f.collection == calls && e.CallID == "" {
+			e.CallID = id
+		}
+		if !seals && e.sent[id] == "" {
+			return id
+		}
+		return e.sealField(f.collection, id)
+	}
+	isSmall := 0 <= res.ContentLength && res.ContentLength <= maxBuffered
+	for isSmall && body.readErr == nil {
+		body.fill(scratch)
+	}
+	res.Body = body
+	res.ContentLength = -1
+	res.Header.Del("Content-Length")
+	if body.readErr == io.EOF {
+		res.ContentLength = int64(body.ready.Len())
+		res.Header.Set("Content-Length", strconv.Itoa(body.ready.Len()))
+	}
+}
+
+type sealedBody struct {
+	io.ReadCloser
+	rewriter
+	ready   bytes.Buffer
+	readErr error
+}
+
+func (b *sealedBody) fill(scratch []byte) {
+	var n int
+	n, b.readErr = b.ReadCloser.Read(scratch)
+	b.ready.Write(b.rewrite(scratch[:n]))
+	if b.err != nil {
+		b.readErr = b.err
+	}
+}
+
+func (b *sealedBody) Read(p []byte) (int, error) {
+	for b.ready.Len() == 0 && b.readErr == nil && len(p) > 0 {
+		b.fill(p)
+	}
+	if b.ready.Len() == 0 {
+		return 0, b.readErr
+	}
+	return b.ready.Read(p)
+}

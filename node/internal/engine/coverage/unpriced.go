@@ -1,0 +1,46 @@
+package coverage
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/drossel-dev/drossel/node/overview"
+)
+
+// unpricedCountsFor is long, because a single call may have lost money.
+const unpricedCountsFor = 24 * 60 * 60
+
+// Unpriced records that an entry of the prices has lacked fields for a settlement. It is not sampled.
+func (w *Watcher) Unpriced(entry string, fields []string) {
+	if len(fields) == 0 {
+		return
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.unpriced == nil {
+		w.unpriced = make(map[Need]int64)
+	}
+	w.expireUnpriced()
+	for _, field := range fields {
+		n := Need{Kind: Price, Name: fmt.Sprintf("%.*q of %q", maxNameBytes, field, entry)}
+		if _, known := w.unpriced[n]; known || len(w.unpriced) < maxGaps/2 {
+			w.unpriced[n] = w.now + unpricedCountsFor
+		}
+	}
+}
+
+func (w *Watcher) expireUnpriced() {
+	maps.DeleteFunc(w.unpriced, func(_ Need, until int64) bool { return until <= w.now })
+}
+
+func (w *Watcher) reportUnpriced() []Need {
+	w.expireUnpriced()
+	return slices.SortedFunc(maps.Keys(w.unpriced), Need.compare)
+}
+
+func describeUnpriced(g *overview.Gap) {
+	g.Fact = fmt.Sprintf("Calls have usage without a price: %s is missing. They are charged too little, "+
+		"and marked as estimates.", g.Name)
+	g.Remedy = "Add it to the prices, with 0 if it is free. To refuse such calls, set llm_proxy: {refuse_unpriced: true}."
+}

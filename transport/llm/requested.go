@@ -1,0 +1,134 @@
+package llm
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/tidwall/gjson"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+// defaultImageModel is the model of OpenAI's tool image_generation if the request names none.
+const defaultImageModel = "gpt-image-1"
+
+// requestedExtras is what a request shows of usage that is not priced as text.
+type requestedExtras struct {
+	media, tools   map[string]int64 // each entry is 1
+	models         []string         // of fallbacks and tools
+	tier           string
+	contextSize    string // of web searches
+	alwaysSearches bool   // as OpenAI's search models do, without reporting it
+}
+
+// geminiTools maps the fields of a tool of generateContent, in lower case and without underscores, to
+// their fees.
+var geminiTools = map[string]string{
+	"googlesearch": webSearch, "googlesearchretrieval": webSearch, "enterprisewebsearch": webSearch,
+	"exaaisearch": webSearch, "parallelaisearch": webSearch, "googlemaps": mapsSearch, "retrieval": retrieval,
+}
+
+// readField reads a top-level field of a request.
+func (e *requestedExtras) readField(a api, key string, value func() gjson.Result) {
+	switch key {
+	case "models", "fallbacks", "tools":
+		e.readList(a, value())
+	case "web_search_options":
+		if options := value(); options.IsObject() {
+			e.alwaysSearches = true
+			e.contextSize = options.Get("search_context_size").Str
+		}
+	case "modalities", "response_modalities", "response_format":
+		e.readModalities(value())
+	case "generationConfig", "generation_config":
+		config := value()
+		e.readModalities(config.Get("responseModalities"))
+		e.readModalities(config.Get("response_modalities"))
+	case "service_tier", "serviceTier":
+		e.tier = cmp.Or(e.tier, serviceTier(value().Str))
+	case "speed":
+		if value().Str == "fast" {
+			e.tier = "fast"
+		}
+	}
+}
+
+func (e *requestedExtras) readModalities(list gjson.Result) {
+	for _, item := range list.Array() {
+		switch name := strings.ToLower(cmp.Or(item.Str, item.Get("type").Str)); name {
+		case "image", "audio", "video":
+			e.media = withEntry(e.media, name+"_output", 1)
+		}
+	}
+}
+
+// readList reads a list of tools or models. It looks at every field, because a name may be repeated.
+func (e *requestedExtras) readList(a api, list gjson.Result) {
+	for _, item := range list.Array() {
+		if item.Type == gjson.String {
+			e.models = append(e.models, item.Str)
+		}
+		var draws, namesModel bool
+		item.ForEach(func(key, value gjson.Result) bool {
+			tool := ""
+			switch {
+			case key.Str == "model":
+				if namesModel = value.Type == gjson.String; namesModel {
+					e.models = append(e.models, value.Str)
+				}
+			case key.Str == "type":
+				tool = feeOfType(a, value.Str)
+			case key.Str == "search_context_size":
+				e.contextSize = value.Str
+			case key.Str == "environment" && strings.HasPrefix(value.Get("type").Str, "container"):
+				tool = codeExecution
+			case a == gemini && value.IsObject():
+				tool = geminiTools[strings.ToLower(strings.ReplaceAll(key.Str, "_", ""))]
+			}
+			if tool != "" {
+				e.tools = withEntry(e.tools, tool, 1)
+			}
+			draws = draws || tool == imageGeneration
+			return true
+		})
+		if draws && !namesModel {
+			e.models = append(e.models, defaultImageModel)
+		}
+	}
+}
+
+// feeOfType returns the fee for a type of tool, which may end in a version, or "" if it has none.
+func feeOfType(a api, kind string) string {
+	if a == gemini && (kind == codeExecution || kind == fileSearch) { // these cost only tokens there
+		return ""
+	}
+	for _, name := range [...]string{webSearch, fileSearch, codeExecution, imageGeneration, retrieval, "x_search"} {
+		if strings.HasPrefix(kind, name) {
+			return name
+		}
+	}
+	return toolNames[kind]
+}
+
+// addImplied adds what follows from the endpoint, the model and the attachments of a request.
+func (e *requestedExtras) addImplied(pr *parsedRequest) {
+	switch implied := pr.impliedMedium(); {
+	case implied == imageOutput:
+		e.media = withEntry(e.media, "image_output", 1)
+	case implied == audioOutput:
+		e.media = withEntry(e.media, "audio_output", 1)
+	case implied == audioInput, pr.prompt.hasAudio:
+		e.media = withEntry(e.media, "audio_input", 1)
+	}
+	if pr.api == gemini && strings.Contains(pr.model, "-image") { // such models draw without being asked
+		e.media = withEntry(e.media, "image_output", 1)
+	}
+	if e.alwaysSearches || strings.Contains(pr.model, "-search-preview") || strings.Contains(pr.model, "-search-api") {
+		e.alwaysSearches = true
+		e.tools = withEntry(e.tools, webSearch, 1)
+	}
+}
+
+func (e *requestedExtras) served() policy.Served {
+	return policy.Served{ServiceTier: e.tier, Extras: newExtras(e.media, e.tools)}
+}
