@@ -145,7 +145,7 @@ func (p *sdkProvider) totals() map[string]provider.Tokens {
 // installSDKs installs the pinned SDKs, and returns the program that uses them.
 func installSDKs(t *testing.T) string {
 	npm, dir := machine.Program(t, "npm"), t.TempDir()
-	for _, name := range []string{"package.json", "package-lock.json", "customer.mjs"} {
+	for _, name := range []string{"package.json", "package-lock.json", "customer.mjs", "tenants.mjs"} {
 		text, err := os.ReadFile(filepath.Join("../programs/sdks", name))
 		if err != nil {
 			t.Fatal(err)

@@ -3,4 +3,6 @@
 // so that tests can compare that with what a limiter has booked.
 //
 // It does not interpret prompts. A token is a word, and a response has max_tokens words.
+//
+// [Account] adds what an account stores and pays for besides text.
 package provider
