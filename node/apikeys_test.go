@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"maps"
 	"net/http"
 	"net/http/httptest"
@@ -119,7 +120,7 @@ func TestAPIKeysAtAllEntryPoints(t *testing.T) {
 	if d, err := h.Check(t.Context(), policy.Request{Attributes: eve}); err != nil || d.DecidedBy != policy.InvalidAPIKey {
 		t.Errorf("by a handle: %+v, %v", d, err)
 	}
-	if d, err := n.Check(t.Context(), policy.Request{Attributes: eve, Refund: true}); err != nil || !d.Allowed {
+	if d, err := n.Check(t.Context(), policy.Request{Attributes: eve, Refund: true}); !errors.Is(err, policy.ErrInvalid) {
 		t.Errorf("a refund: %+v, %v", d, err)
 	}
 	if d, err := n.Check(t.Context(), policy.Request{Attributes: map[string]string{"ip": "192.0.2.1"}}); err != nil || d.DecidedBy != policy.InvalidAPIKey {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"sync"
@@ -300,7 +301,7 @@ func TestRefund(t *testing.T) {
 	})
 }
 
-// TestRefundWithoutOwner: nobody gives back what he can't know of, and nobody is denied for that.
+// TestRefundWithoutOwner: a refund that does not reach its bucket is an error.
 func TestRefundWithoutOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set, err := policy.NewSet(perHour("user", 5, "user"))
@@ -310,9 +311,13 @@ func TestRefundWithoutOwner(t *testing.T) {
 		nodes := togetherCluster(t, 2, set, time.Millisecond)
 		key := keyOf(t, nodes[1], "user", "x")
 		nodes[1].Close()
-		d := check(t, nodes[0], policy.Request{Policy: "user", Key: key, Refund: true})
-		if !d.Allowed || !d.Degraded {
-			t.Errorf("%+v, want it allowed and degraded", d)
+		for _, id := range []string{"", "id"} {
+			req := policy.Request{Policy: "user", Key: key, Refund: true, ID: id}
+			d, err := nodes[0].Check(t.Context(), req)
+			inBatch := nodes[0].CheckBatch(t.Context(), []policy.Request{req})[0].Err
+			if !d.Degraded || !errors.Is(err, context.DeadlineExceeded) || !errors.Is(inBatch, err) {
+				t.Errorf("%+v, %v, and in a batch %v: want it unconfirmed", d, err, inBatch)
+			}
 		}
 	})
 }
@@ -339,8 +344,9 @@ func TestStrictRefund(t *testing.T) {
 			t.Errorf("where windows are fetched ahead: %v, want ErrInvalid", err)
 		}
 		store.set(gone)
-		if d := ask(nodes[0], 1, true); !d.Allowed || !d.Degraded {
-			t.Errorf("without Redis: %+v, want it allowed and degraded", d)
+		d, err := nodes[0].Check(t.Context(), policy.Request{Policy: "spend", Key: "k", Refund: true})
+		if !d.Degraded || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("without Redis: %+v, %v, want it unconfirmed", d, err)
 		}
 	})
 }

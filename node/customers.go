@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/engine/identity"
@@ -48,6 +49,35 @@ func (c Customers) GenerateKey(ctx context.Context, k policy.APIKey) (secret str
 // key that is not stored is policy.ErrUnknownAPIKey.
 func (c Customers) UpdateKeys(ctx context.Context, changes ...policy.APIKeyChange) []policy.APIKeyResult {
 	return c.n.admin.APIKeys.Update(ctx, changes)
+}
+
+// RotateKey replaces a stored API key by a new one with the same owner, tier, name, addresses and expiry.
+// The old key works for grace, or is revoked at once if that is 0.
+func (c Customers) RotateKey(
+	ctx context.Context, hash policy.KeyHash, grace time.Duration,
+) (secret string, r policy.APIKeyResult) {
+	return c.n.admin.APIKeys.Rotate(ctx, hash, grace)
+}
+
+// Charge is Node.Check for the customer with the given ID, without their API key. req names a policy that
+// counts by customer, and has no key. The tier is that of the customer's record, or else the attribute tier.
+func (c Customers) Charge(ctx context.Context, id string, req policy.Request) (policy.Decision, error) {
+	if err := identity.ActFor(c.n.Policies(), id, &req); err != nil {
+		return policy.Decision{}, err
+	}
+	return c.n.Check(ctx, req)
+}
+
+// Refund is Charge with Request.Refund. It also undoes a check that had one of the customer's API keys.
+func (c Customers) Refund(ctx context.Context, id string, req policy.Request) (policy.Decision, error) {
+	req.Refund = true
+	return c.Charge(ctx, id, req)
+}
+
+// Erase is Node.ForgetKey for a customer. If a part of it fails, the error wraps policy.ErrUnavailable, and
+// the call can be repeated.
+func (c Customers) Erase(ctx context.Context, id string) (ForgottenKeys, error) {
+	return c.n.admin.Eraser.EraseCustomer(ctx, id)
 }
 
 // Identify returns k with the tier of its customer's record, for a caller that verifies keys itself. The

@@ -91,7 +91,7 @@ func TestStrictDeadline(t *testing.T) {
 					if name == "several keys" { // the owner of the other one is asked first
 						last += 2 * time.Millisecond
 					}
-					if err != nil || !d.Allowed || d.Degraded == c.byRedis {
+					if unconfirmed := req.Refund && !c.byRedis; (err != nil) != unconfirmed || !d.Allowed || d.Degraded == c.byRedis {
 						t.Errorf("%s: %+v, %v", name, d, err)
 					}
 					if took < c.earliest || took > last {

@@ -303,10 +303,18 @@ func (s *Set) exceptProblem() string {
 	return ""
 }
 
-// ignoredAttributeNote explains why a request has none of the named attributes although it has sent
-// one, or returns "".
+// ignoredAttributeNote explains that the named attributes are missing because of the request's API key,
+// or returns "". Clients match the text.
 func ignoredAttributeNote(req *Request, names []string) string {
-	if req.User == nil || !slices.ContainsFunc(names, func(name string) bool { return req.Attributes[name] != "" }) {
+	if req.User == nil {
+		return ""
+	}
+	verified := req.User == anonymous || req.User.Hash != KeyHash{}
+	isIgnored := func(name string) bool {
+		isOwner := name == userAttribute || name == tenantAttribute || name == TierAttribute
+		return req.Attributes[name] != "" || (verified && isOwner)
+	}
+	if !slices.ContainsFunc(names, isIgnored) {
 		return ""
 	}
 	return " (with api_keys, user, tenant and tier come only from the API key: send a key that has them, " +

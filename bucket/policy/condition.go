@@ -17,7 +17,10 @@ import (
 // only the verbatim route, because some servers treat the other spelling as a different route.
 // These are Definition.Exempt, Policy.Not, and the When of a policy that replaces others.
 //
-// Likewise, a limit on the "method" GET also applies to HEAD, but an exemption of GET does not.
+// In a route, {name} matches one segment of the path. If the request has passed a router, both its path
+// and the router's pattern are compared.
+//
+// A limit on the "method" GET also applies to HEAD, but an exemption of GET does not.
 type Condition map[string]Test
 
 // A Test is a requirement on one attribute. The zero Test passes if the attribute is present.
@@ -115,6 +118,10 @@ func (c Condition) compile(attrs map[string]Attribute, exempting bool) condition
 			if alike := t.normalizer.pattern(text); alike != "" {
 				t.normalized.add(alike)
 			}
+			if name == routeAttribute {
+				t.addTemplate(text)
+				t.normalized.addTemplate(t.normalizer.pattern(text))
+			}
 		}
 		all = append(all, t)
 	}
@@ -125,11 +132,21 @@ func (c Condition) compile(attrs map[string]Attribute, exempting bool) condition
 // be nil.
 func (c condition) holds(p *Policy, req *Request) bool {
 	for i := range c {
-		if !c[i].holds(p.value(req, c[i].attribute)) {
+		if !c[i].holdsFor(req, p.value(req, c[i].attribute)) {
 			return false
 		}
 	}
 	return true
+}
+
+// holdsFor reports whether req, in which the attribute has the given value, passes the test.
+func (t *test) holdsFor(req *Request, value string) bool {
+	if t.attribute == routeAttribute {
+		if r, ok := routingOf(req, value); ok {
+			return t.holdsRoute(&r)
+		}
+	}
+	return t.holds(value)
 }
 
 func (t *test) holds(value string) bool {
@@ -146,14 +163,19 @@ func (t *test) holds(value string) bool {
 	case t.values == nil && t.patterns == nil:
 		return true
 	}
-	if t.match(value) {
+	return t.matchesForms(value, (*patternSet).match)
+}
+
+// matchesForms reports whether value matches, verbatim or normalized.
+func (t *test) matchesForms(value string, match func(*patternSet, string) bool) bool {
+	if match(&t.patternSet, value) {
 		return true
 	}
 	if t.normalizer == verbatim {
 		return false
 	}
 	whole, trimmed := t.normalizer.forms(value)
-	return t.normalized.match(whole) || trimmed != whole && t.normalized.match(trimmed)
+	return match(&t.normalized, whole) || (trimmed != whole && match(&t.normalized, trimmed))
 }
 
 // whyNot describes the first test that req fails, or returns "".
@@ -161,7 +183,7 @@ func (c condition) whyNot(p *Policy, req *Request) string {
 	for i := range c {
 		t := &c[i]
 		value := p.value(req, t.attribute)
-		if t.holds(value) {
+		if t.holdsFor(req, value) {
 			continue
 		}
 		switch {

@@ -90,9 +90,10 @@ const noSuchUnit = "no limit of the policy counts unit"
 // weigher is a compiled Weights.
 type weigher struct {
 	unit, by   string
-	weights    []int64      // of the most specific pattern first
-	written    patternIndex // its IDs are positions in weights
-	normalized patternIndex // the same patterns in normalized form
+	weights    []int64       // of the most specific pattern first
+	written    patternIndex  // its IDs are positions in weights
+	normalized patternIndex  // the same patterns in normalized form
+	templates  templateIndex // the normalized routes with parameters
 	fallback   int64
 	normalizer normalizer
 }
@@ -104,19 +105,40 @@ func newWeigher(w *Weights, attrs map[string]Attribute) *weigher {
 	out := &weigher{
 		unit: unitOf(w.Unit), by: w.By, fallback: max(w.Default, 1), normalizer: normalizerFor(w.By, attrs[w.By], false),
 	}
-	literal := func(pattern string) int { return len(pattern) - strings.Count(pattern, "*") }
+	literal := func(pattern string) int {
+		if out.normalizer == asRoute {
+			pattern = parameter.ReplaceAllLiteralString(pattern, "_") // more specific than "*"
+		}
+		return len(pattern) - strings.Count(pattern, "*")
+	}
 	bySpecificity := func(a, b string) int { return cmp.Or(literal(b)-literal(a), strings.Compare(a, b)) }
 	for i, text := range slices.SortedFunc(maps.Keys(w.Weights), bySpecificity) {
 		out.weights = append(out.weights, w.Weights[text])
 		out.written.add(text, int32(i))
 		if alike := out.normalizer.pattern(text); alike != "" {
 			out.normalized.add(alike, int32(i))
+			if out.normalizer == asRoute {
+				out.templates.add(alike, i)
+			}
 		}
 	}
 	return out
 }
 
-func (w *weigher) weight(value string) int64 {
+func (w *weigher) weight(value string) int64 { return w.at(w.rank(value)) }
+
+// rank returns the position of the most specific pattern that value matches, or len(w.weights).
+func (w *weigher) rank(value string) int {
+	best := w.rankText(value)
+	if w.templates.templates == nil {
+		return best
+	}
+	whole, trimmed := w.normalizer.forms(value)
+	return w.templates.lowest(trimmed, w.templates.lowest(whole, best))
+}
+
+// rankText is rank, but the parameters of routes stand for themselves.
+func (w *weigher) rankText(value string) int {
 	best := len(w.weights)
 	found := func(ids []int32) { best = min(best, int(ids[0])) }
 	whole, trimmed := w.normalizer.forms(value)
@@ -125,10 +147,14 @@ func (w *weigher) weight(value string) int64 {
 	if trimmed != whole {
 		w.normalized.search(trimmed, found)
 	}
-	if best == len(w.weights) {
+	return best
+}
+
+func (w *weigher) at(rank int) int64 {
+	if rank == len(w.weights) {
 		return w.fallback
 	}
-	return w.weights[best]
+	return w.weights[rank]
 }
 
 // matches reports whether text matches pattern, in which "*" matches any text.
@@ -223,7 +249,7 @@ func (p *Policy) costIn(unit string, req *Request) (cost int64, err error) {
 	}
 	if w := p.weigher; w != nil && w.unit == unit {
 		by := p.value(req, w.by)
-		weight := w.weight(by)
+		weight := w.weightOf(p, req)
 		hi, lo := bits.Mul64(uint64(cost), uint64(weight))
 		if hi != 0 || lo > bucket.MaxTokens {
 			return 0, fmt.Errorf("%w: %d of unit %s, weighted by %d for %s %s, exceeds %d (2^53)",

@@ -65,7 +65,14 @@ func (s *Set) RouteLabels() RouteLabels {
 // len(l.Patterns) if there is none. It does not allocate. So unlike a condition, it ignores only a
 // trailing slash, and ASCII case in routes of up to 256 bytes.
 func (l *RouteLabels) Index(req *Request) int {
-	route := req.Attributes[routeAttribute]
+	best := min(l.rank(req.Attributes[routeAttribute]), l.rank(req.Attributes[sentPathAttribute]))
+	if best == len(l.Patterns) {
+		return best
+	}
+	return int(l.finder.weights[best])
+}
+
+func (l *RouteLabels) rank(route string) int {
 	if route == "" {
 		return len(l.Patterns)
 	}
@@ -84,8 +91,5 @@ func (l *RouteLabels) Index(req *Request) int {
 			l.finder.normalized.search(normal, found)
 		}
 	}
-	if best == len(l.Patterns) {
-		return best
-	}
-	return int(l.finder.weights[best])
+	return l.finder.templates.lowest(route, best)
 }

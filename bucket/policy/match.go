@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"strings"
 )
 
 // Exempt reports whether the request is exempt from all limits.
@@ -49,13 +50,15 @@ func (s *Set) Match(req *Request, into []*Policy) ([]*Policy, error) {
 		if value == "" {
 			continue
 		}
-		whole, trimmed := m.normalizer.forms(value)
-		for i, form := range [...]string{value, whole, trimmed} {
-			if i > 0 && form == value || i > 1 && form == whole {
-				continue
+		m.search(value, try)
+		if m.attribute != routeAttribute {
+			continue
+		}
+		if r, ok := routingOf(req, value); ok {
+			others := [...]string{r.path, r.spelling, r.patterns[1]}
+			for _, other := range slices.Compact(others[:]) {
+				m.search(other, try)
 			}
-			try(m.values[form])
-			m.patterns.search(form, try)
 		}
 	}
 	found := into[start:]
@@ -85,7 +88,7 @@ func (p *Policy) matches(req *Request) bool {
 // only missing ones can keep it from matching. p must belong to a Set.
 func (p *Policy) CouldMatch(req *Request) bool {
 	for i := range p.when {
-		if value := req.Attribute(p.when[i].attribute); value != "" && !p.when[i].holds(value) {
+		if value := req.Attribute(p.when[i].attribute); value != "" && !p.when[i].holdsFor(req, value) {
 			return false
 		}
 	}
@@ -107,6 +110,18 @@ type attributeMatcher struct {
 	patterns   patternIndex
 }
 
+// search calls try with the policies that may accept a value.
+func (m *attributeMatcher) search(value string, try func(which []int32)) {
+	whole, trimmed := m.normalizer.forms(value)
+	for i, form := range [...]string{value, whole, trimmed} {
+		if (i > 0 && form == value) || (i > 1 && form == whole) {
+			continue
+		}
+		try(m.values[form])
+		m.patterns.search(form, try)
+	}
+}
+
 func newMatcher(policies []*Policy) (m matcher) {
 	counts := make(map[attributeValue]int)
 	for _, p := range policies {
@@ -123,14 +138,16 @@ func newMatcher(policies []*Policy) (m matcher) {
 			continue
 		}
 		a := m.forAttribute(t)
-		for value := range t.values {
-			for _, text := range t.normalizer.spellings(value) {
-				a.values[text] = append(a.values[text], int32(i))
-			}
-		}
-		for _, pattern := range t.patterns {
-			for _, text := range t.normalizer.spellings(pattern) {
-				a.patterns.add(text, int32(i))
+		for written := range t.all() {
+			for _, text := range t.normalizer.spellings(written) {
+				if t.templates != nil {
+					text = withWildcards(text)
+				}
+				if strings.Contains(text, "*") {
+					a.patterns.add(text, int32(i))
+				} else {
+					a.values[text] = append(a.values[text], int32(i))
+				}
 			}
 		}
 	}

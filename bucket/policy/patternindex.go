@@ -104,9 +104,10 @@ func (x *patternIndex) searchAnywhere(text string, found func(ids []int32)) {
 
 // A patternSet is a set of literal values and wildcard patterns.
 type patternSet struct {
-	values   map[string]bool
-	patterns []string
-	index    *patternIndex // of patterns, if there are more than fewPatterns
+	values    map[string]bool
+	patterns  []string
+	index     *patternIndex  // of patterns, if there are more than fewPatterns
+	templates *templateIndex // of the routes with parameters, or nil
 }
 
 // fewPatterns is how many patterns are tried one by one, which then needs less memory and no more time.
@@ -131,7 +132,23 @@ func (s *patternSet) add(text string) {
 	}
 }
 
-func (s *patternSet) match(value string) (ok bool) {
+// addTemplate makes the parameters of a route, which has been added, match segments.
+func (s *patternSet) addTemplate(route string) {
+	if !strings.Contains(route, "{") {
+		return
+	}
+	if s.templates == nil {
+		s.templates = new(templateIndex)
+	}
+	s.templates.add(route, 0)
+}
+
+func (s *patternSet) match(value string) bool {
+	return s.matchText(value) || (s.templates != nil && s.templates.lowest(value, 1) == 0)
+}
+
+// matchText is match, but parameters stand for themselves.
+func (s *patternSet) matchText(value string) (ok bool) {
 	if s.values[value] {
 		return true
 	}

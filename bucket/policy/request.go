@@ -44,9 +44,9 @@ type Request struct {
 	CheckOnly bool
 	// Refund returns the cost of an admitted request that was not carried out. It credits all of
 	// the request's limits, but never beyond what they would hold had the cost not been consumed. A
-	// refund is always allowed, and its decision shows the new state. It is applied at most once,
-	// and is dropped if the owner or Redis is unreachable (Decision.Degraded), so it never causes
-	// over-admission.
+	// refund is never denied, and its decision shows the new state. It is applied at most once, so
+	// it never causes over-admission. If the owner or Redis does not confirm it, the error wraps
+	// context.DeadlineExceeded, and if its API key has no known owner, ErrInvalid.
 	Refund bool
 	// NoWait declares that the caller cannot delay the request. If a pacer would delay it, the
 	// request is denied without taking a place in the queue, and RetryAfter is the time until it

@@ -24,7 +24,7 @@ func (p *Policy) Terms(req *Request) (t Terms) {
 	}
 	t.Weight = 1
 	if p.weigher != nil {
-		t.Weight = p.weigher.weight(p.value(req, p.weigher.by))
+		t.Weight = p.weigher.weightOf(p, req)
 	}
 	if p.pricer != nil { // even without a price limit, because a repeated reservation may refer to a missing one
 		t.Prices = p.pricer.list(p, req).name
@@ -128,7 +128,7 @@ func (p *Policy) Holds(req *Request, holds []Hold) []Hold {
 			}
 		default:
 			if p.weigher != nil && p.weigher.unit == unit {
-				capacity /= p.weigher.weight(p.value(req, p.weigher.by))
+				capacity /= p.weigher.weightOf(p, req)
 			}
 			add(unit, min(p.EstimateOf(unit), capacity), capacity)
 		}

@@ -153,7 +153,7 @@ func (p *Policy) Bill(req *Request) (b Bill, ok bool) {
 	b.Subject = cmp.Or(b.Subject, UnknownSubject)
 	b.Tier, b.Model = p.Public(req, TierAttribute), p.Public(req, modelAttribute)
 	if p.weigher != nil {
-		b.Weight = p.weigher.weight(p.value(req, p.weigher.by))
+		b.Weight = p.weigher.weightOf(p, req)
 	}
 	if p.pricer != nil {
 		b.Prices = p.pricer.list(p, req).name

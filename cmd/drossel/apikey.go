@@ -230,6 +230,11 @@ func apiKeyListCommand() *cobra.Command {
 		Example: "  drossel api-key list --tenant acme",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			for _, name := range []string{"tenant", "user"} {
+				if flag := cmd.Flags().Lookup(name); flag.Changed && flag.Value.String() == "" {
+					return fmt.Errorf("--%s is empty: give a name, or omit the flag to list all keys", name)
+				}
+			}
 			out := wideOut{cmd.OutOrStdout()} // a shortened hash is useless
 			rows := newTable(out)
 			if !asJSON {

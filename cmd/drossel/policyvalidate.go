@@ -9,7 +9,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
-	"github.com/drossel-dev/drossel/cmd/internal/review"
+	"github.com/drossel-dev/drossel/node/review"
 )
 
 func policyValidateCommand() *cobra.Command {
@@ -102,7 +102,7 @@ func validate(name string, text []byte, level int) (*validation, error) {
 		return nil, err
 	}
 	v := &validation{File: name, Valid: true, Errors: []problem{}, Warnings: problemsOf(review.Warnings(name, text, set))}
-	v.summary = fmt.Sprintf("%s: %s\n", name, review.Count(set))
+	v.summary = fmt.Sprintf("%s: %s\n", name, countPolicies(set))
 	if level > 0 {
 		v.Errors = problemsOf(unsupportedAt(level, name, set))
 		if v.Valid = len(v.Errors) == 0; v.Valid {

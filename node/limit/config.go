@@ -36,10 +36,11 @@ type Backend interface {
 }
 
 // Config configures a Limiter. Rate or File is required, unless the daemons or the Backend have the
-// policies.
+// policies, or all limits come from Limiter.Limit.
 type Config struct {
 	// Rate is the limit of each key, such as "100/min", "5/s" or "1M/month". A month or a year follows
-	// the calendar in UTC, and is not available with Remote or Using.
+	// the calendar in UTC, and is not available with Remote or Using. "17/3s sliding" admits at most 17
+	// in any three seconds.
 	Rate string
 	// Burst is how many requests a key may send at once. The default is the count of Rate.
 	Burst int64
@@ -101,9 +102,19 @@ var ErrConfig = node.ErrConfig
 
 func (c *Config) isEmbedded() bool { return c.Using == nil && len(c.Remote.Endpoints) == 0 }
 
+// hasNoLimits reports whether only Limiter.Limit can work.
+func (c *Config) hasNoLimits() bool {
+	return c.isEmbedded() && c.Rate+c.File == "" && c.Cluster.Policies == nil
+}
+
+const limitsAdvice = `set Rate, such as "100/min", or File`
+
+var errNoLimits = invalid(errors.New(limitsAdvice + "; without them, only Limit works"))
+
 // validate reports the fields that contradict each other.
 func (c *Config) validate() error {
 	hasCluster := c.Cluster.Gossip != "" || len(c.Cluster.Join) > 0
+	configuresHandler := c.Policy+c.Header != "" || c.Attributes != nil || c.CountIf != nil || c.Authenticate || c.InFlight
 	var errs []error
 	for _, rule := range []struct {
 		broken bool
@@ -111,7 +122,7 @@ func (c *Config) validate() error {
 	}{
 		{c.Rate != "" && c.File != "", "set either Rate or File"},
 		{c.Cluster.Policies != nil && c.Rate+c.File != "", "set either Cluster.Policies, Rate or File"},
-		{c.isEmbedded() && c.Rate+c.File == "" && c.Cluster.Policies == nil, `set Rate, such as "100/min", or File`},
+		{c.hasNoLimits() && configuresHandler, limitsAdvice},
 		{c.DrainTimeout < 0, "DrainTimeout must not be negative"},
 		{c.Burst != 0 && c.Rate == "", "Burst needs Rate"},
 		{c.Attributes != nil && c.Rate != "", "Rate does not read Attributes: write a policy, and set File"},
@@ -132,7 +143,7 @@ func (c *Config) validate() error {
 
 // limit returns the limit that Rate and Burst describe.
 func (c *Config) limit() (bucket.Limit, error) {
-	l, err := policy.ParseRate(c.Rate)
+	l, err := policy.ParseInlineRate(c.Rate)
 	if err == nil {
 		if c.Burst != 0 {
 			l.Burst = c.Burst

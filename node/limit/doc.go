@@ -10,7 +10,7 @@
 //		log.Fatal(err)
 //	}
 //
-// Outside HTTP, ask [Limiter.Allow] with a key of your choice.
+// [Limiter.Limit] gives one route a rate of its own. Outside HTTP, ask [Limiter.Allow] with a key of your choice.
 //
 // Further fields of [Config] key by a header, read the limits from a policy file, share them between
 // processes, or ask a cluster of daemons. The calls stay the same. The module in the directory examples

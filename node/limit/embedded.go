@@ -11,6 +11,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/review"
 	"github.com/drossel-dev/drossel/node/source"
 	"github.com/drossel-dev/drossel/node/source/file"
 )
@@ -26,6 +27,8 @@ func (l *Limiter) embed(cfg *Config) (err error) {
 		nc.Logger = cmp.Or(nc.Logger, cfg.Logger)
 	}
 	switch {
+	case cfg.hasNoLimits():
+		nc.Policies, err = policy.NewSet()
 	case cfg.Rate != "":
 		nc.Policies, err = policyOfRate(cfg)
 	case cfg.File != "":
@@ -41,6 +44,7 @@ func (l *Limiter) embed(cfg *Config) (err error) {
 	if err != nil {
 		return invalid(err)
 	}
+	logWarnings(cfg.Logger, cmp.Or(cfg.File, "Cluster.Policies"), nc.Policies)
 	if names := nc.Policies.Names(); len(names) == 1 {
 		l.policy = names[0]
 	}
@@ -58,7 +62,17 @@ func (l *Limiter) embed(cfg *Config) (err error) {
 	if err := n.Start(context.Background()); err != nil || cfg.File == "" {
 		return err
 	}
-	return l.watch(cfg.File, cfg.Logger)
+	return l.watch(cfg.File, nc.Policies.Text(), cfg.Logger)
+}
+
+// logWarnings logs what drossel policy validate would warn about, if set was parsed from a text.
+func logWarnings(log *slog.Logger, name string, set *policy.Set) {
+	if set.Text() == "" {
+		return
+	}
+	for _, warning := range review.Warnings(name, []byte(set.Text()), set) {
+		log.Warn("policy warning; the policies apply as written until you fix them", "at", warning.String())
+	}
 }
 
 func policyOfRate(cfg *Config) (*policy.Set, error) {
@@ -83,8 +97,9 @@ func readPolicies(name string) (*policy.Set, error) {
 	return policy.Parse(name, text)
 }
 
-// watch applies the changes of a policy file until the Limiter is closed.
-func (l *Limiter) watch(name string, log *slog.Logger) error {
+// watch applies the changes of a policy file until the Limiter is closed. reviewed is the text whose
+// warnings have been logged.
+func (l *Limiter) watch(name, reviewed string, log *slog.Logger) error {
 	src, err := file.New(file.Config{Path: name})
 	if err != nil {
 		return err
@@ -103,6 +118,10 @@ func (l *Limiter) watch(name string, log *slog.Logger) error {
 		}
 		if rejected == nil {
 			rejected = l.node.SetPolicies(set, node.Source{Kind: node.SourceFile, Name: f.Name, Revision: f.Revision})
+		}
+		if rejected == nil && set.Text() != reviewed {
+			reviewed = set.Text()
+			logWarnings(log, name, set)
 		}
 		report(rejected)
 	}

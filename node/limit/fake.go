@@ -33,6 +33,12 @@ func (f *Fake) AllowAs(id Identity) {
 // Deny makes f deny requests.
 func (f *Fake) Deny(retryAfter time.Duration) { f.set(&Decision{RetryAfter: retryAfter}, nil) }
 
+// RejectKey makes f deny requests as for an invalid API key. A middleware responds with 401.
+func (f *Fake) RejectKey() { f.set(&Decision{Never: true, DecidedBy: policy.InvalidAPIKey}, nil) }
+
+// Suspend makes f deny requests as for a suspended customer. A middleware responds with 403.
+func (f *Fake) Suspend() { f.set(&Decision{Never: true, DecidedBy: policy.Suspended}, nil) }
+
 // Fail simulates an outage: calls return an error that wraps policy.ErrUnavailable.
 func (f *Fake) Fail() {
 	f.set(nil, fmt.Errorf("%w: the fake simulates an outage", policy.ErrUnavailable))

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -27,7 +28,10 @@ type Limiter struct {
 	middleware func(http.Handler) http.Handler
 	closers    []func() error
 
-	drainTimeout time.Duration
+	hasNoLimits   bool
+	routeDefaults middleware.Options // for Limit
+	routeNames    routeNames
+	drainTimeout  time.Duration
 }
 
 // New returns a Limiter that is ready for requests. In a cluster it first waits for the other members,
@@ -38,7 +42,7 @@ func New(cfg Config) (*Limiter, error) {
 	if err = errors.Join(cfg.validate(), err); err != nil {
 		return nil, invalid(err)
 	}
-	l := &Limiter{policy: cfg.Policy, named: cfg.Policy != "" || cfg.Rate != ""}
+	l := &Limiter{policy: cfg.Policy, named: cfg.Policy != "" || cfg.Rate != "", hasNoLimits: cfg.hasNoLimits()}
 	l.drainTimeout = cmp.Or(cfg.DrainTimeout, defaultDrainTimeout)
 	if cfg.isEmbedded() {
 		err = l.embed(&cfg)
@@ -48,16 +52,21 @@ func New(cfg Config) (*Limiter, error) {
 	if err == nil && cfg.Header != "" && l.policy == "" {
 		err = invalid(errors.New("set Policy to the policy whose key is in Header"))
 	}
+	if errors.Is(err, syscall.EADDRINUSE) {
+		err = fmt.Errorf("%w; to share the cluster of another limiter in this process, set Using to its Node", err)
+	}
 	if err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
 
 	_, isClient := l.backend.(*api.Client)
-	opt := middleware.Options{
+	l.routeDefaults = middleware.Options{
 		TrustedNetworks: networks, ClientIPHeader: cfg.ClientIPHeader, FailClosed: cfg.FailClosed, Logger: cfg.Logger,
-		CountIf: cfg.CountIf, Authenticate: cfg.Authenticate,
-		InFlight: cfg.InFlight && isClient, // other backends know their policies, or have no slots
 	}
+	opt := l.routeDefaults
+	opt.CountIf = cfg.CountIf
+	opt.Authenticate = cfg.Authenticate
+	opt.InFlight = cfg.InFlight && isClient // other backends know their policies, or have no slots
 	if l.named || cfg.Header != "" {
 		opt.Policy = l.policy
 	}
@@ -70,7 +79,12 @@ func New(cfg Config) (*Limiter, error) {
 			if addr, ok := (headers.Proxies{Networks: networks, Header: cfg.ClientIPHeader}).ClientOf(r); ok {
 				all["ip"] = addr.String()
 			}
-			maps.Copy(all, cfg.Attributes(r))
+			own := cfg.Attributes(r)
+			if _, ok := own["route"]; ok { // it replaces the path too
+				delete(all, "route_path")
+				delete(all, "route_local")
+			}
+			maps.Copy(all, own)
 			return all
 		}
 	}
@@ -82,8 +96,13 @@ func invalid(err error) error { return fmt.Errorf("%w: %w", ErrConfig, err) }
 
 // Handler returns a handler that passes admitted requests to next, and answers the others with status 429
 // and Retry-After. Responses carry rate limit headers. Its signature is that of middleware in chi and
-// most other routers.
-func (l *Limiter) Handler(next http.Handler) http.Handler { return l.middleware(next) }
+// most other routers. It panics if the Config has no limits.
+func (l *Limiter) Handler(next http.Handler) http.Handler {
+	if l.hasNoLimits {
+		panic(errNoLimits)
+	}
+	return l.middleware(next)
+}
 
 // IdentityOf returns the user, tenant and tier of the API key that Handler has verified. ctx is the
 // context of the request. It reports false if no key was verified.
@@ -95,6 +114,9 @@ var errNoPolicy = fmt.Errorf("%w: set Config.Policy to the policy that the key b
 // node is not an error: see Config.FailClosed. The error says that the key is empty or the policy
 // unknown, that the Limiter is closed, or that ctx has ended.
 func (l *Limiter) Allow(ctx context.Context, key string) (bool, error) {
+	if l.hasNoLimits {
+		return false, errNoLimits
+	}
 	if l.policy == "" {
 		return false, errNoPolicy
 	}
@@ -104,6 +126,9 @@ func (l *Limiter) Allow(ctx context.Context, key string) (bool, error) {
 // Check is Allow for a request with a cost or attributes, or if you need to know what remains and when to
 // retry. If the request names no policy, Config.Policy applies.
 func (l *Limiter) Check(ctx context.Context, req Request) (Decision, error) {
+	if l.hasNoLimits && req.Limit == nil {
+		return Decision{}, errNoLimits
+	}
 	if req.Policy == "" && (req.Key != "" || req.Parts != nil || l.named) {
 		req.Policy = l.policy
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -29,13 +28,13 @@ func (l *Limiter) connect(cfg *Config) error {
 		return nil
 	}
 	rate, err := cfg.limit()
-	if _, notRate := policy.ParseRate(cfg.Rate); err == nil && notRate != nil {
+	if _, notRate := policy.ParseInlineRate(cfg.Rate); err == nil && notRate != nil {
 		err = fmt.Errorf("a calendar quota cannot be sent with a request: write %s into a policy, and set Policy", cfg.Rate)
 	}
 	if err != nil {
 		return invalid(err)
 	}
-	l.policy = cmp.Or(cfg.Policy, strings.Join(strings.Fields(cfg.Rate), ""))
+	l.policy = cmp.Or(cfg.Policy, nameOfRate(cfg.Rate))
 	l.backend = &inline{l.backend, l.policy, rate}
 	return nil
 }

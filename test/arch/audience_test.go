@@ -46,6 +46,7 @@ var audiences = map[string]audience{
 	"node/overview":           forUsers,
 	"node/ownership":          implementation,
 	"node/page":               forUsers,
+	"node/review":             forUsers,
 	"node/secret":             forUsers,
 	"node/single":             forUsers,
 	"node/source":             forUsers,

@@ -91,7 +91,7 @@ func TestSellAnAPI(t *testing.T) {
 	if killed < 0 {
 		t.Fatal("the guide has no upgrade")
 	}
-	shell.run(t, `manage GET customers/acme | jq -c '[.billing_day, .keys[].name, .denials[0].decided_by]'  # [17,"production 2","suspended"]
+	shell.run(t, `manage GET customers/acme | jq -c '[.billing_day, .keys[].name, .denials[0].decided_by]'  # [17,"production","suspended"]
 manage GET customers/acme | jq -r '.usage[0].limits[0].renews[8:10]'  # 17
 manage GET 'usage?policy=api&key=acme' | jq '.limits[0].used'  # 802
 for call in 'GET policies' 'GET audit' 'POST tokens' 'POST check' 'POST reset' 'POST backup' 'PUT limits/api/acme'; do

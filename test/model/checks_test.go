@@ -30,6 +30,7 @@ type issuedID struct {
 const repeatWithin = rememberFor - 10*time.Second
 
 func (r *runner) request(c call) Request {
+	r.askAt(c.Via)
 	config := &r.history.current
 	req := Request{
 		Policy: config.policy(c.Policy).Name, User: c.User, Org: orgOf[c.User], Tier: c.Tier, Model: c.Model,
@@ -46,6 +47,9 @@ func (r *runner) request(c call) Request {
 	}
 	return req
 }
+
+// askAt tells the model which node gets the next check.
+func (r *runner) askAt(via int) { r.model.uptime = r.model.now.Sub(r.product.via(via).started) }
 
 // missedChange reports whether the policies of a request have changed since some revision, and a node
 // has started after that. It cannot know which policies the original of a repetition had. No node can
@@ -81,6 +85,7 @@ func (s batch) run(r *runner) {
 		requests = append(requests, r.request(call(c)))
 		asked = append(asked, productRequest(requests[i]))
 	}
+	r.askAt(s.Via)
 	for i, result := range r.product.via(s.Via).CheckBatch(r.ctx, asked) {
 		r.checked(s.Checks[i].Label, requests[i], result.Decision, result.Err)
 	}

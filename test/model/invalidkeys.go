@@ -10,7 +10,7 @@ func (m *Model) Guard(r Request, address string) Answer {
 	id := limitID{guessPolicy, l.Name, address}
 	a := m.decide(true, []demand{{counter: m.checkAgainst(id, l), id: id, cost: 1}})
 	r.Exempt = false
-	if _, valid := m.identify(r); a.Allowed && !valid {
+	if _, valid := m.identifyCheck(r); a.Allowed && !valid {
 		m.charge(id, 1)
 	}
 	return a

@@ -28,7 +28,8 @@ type Model struct {
 	bans         map[key]time.Time // when they end
 	reservations []*Reservation
 	topUps       map[key][]receipt
-	attempting   bool // during Attempt
+	uptime       time.Duration // of the node that gets the next check
+	attempting   bool          // during Attempt
 }
 
 type (
@@ -177,7 +178,7 @@ func (m *Model) Look(r Request) Answer {
 
 // Check charges and bills a request if it fits all limits of all its keys.
 func (m *Model) Check(r Request) Answer {
-	r, valid := m.identify(r)
+	r, valid := m.identifyCheck(r)
 	parts := m.config.split(r)
 	first, repeated := m.admitted[m.requestID("check", r)]
 	if first.counted { // a repetition does not ask the policies that were added since
@@ -206,17 +207,28 @@ func (m *Model) Check(r Request) Answer {
 // keep an earlier charge. After a change of its API key, the request may have had any tier. The node that
 // is asked knows only the revisions within its uptime. A refund is never denied.
 func (m *Model) Refund(r Request, ago, uptime time.Duration) Answer {
-	r, _ = m.identify(r)
+	r, valid := m.identifyEnded(r, uptime)
+	if !valid {
+		return Answer{Invalid: true}
+	}
 	demands, at := m.demands(m.config.split(r), false), m.now.Add(-ago)
 	if _, repeated := m.admitted[m.requestID("refund", r)]; repeated {
 		return Answer{Allowed: true, Repeated: true, Limits: demands}
 	}
 	var configs []Config // since the check, oldest first
-	retiered := false
+	retiered, removed := false, false
+	owner, _ := m.formerOwner(r.APIKey, uptime)
 	for _, rev := range m.earlier {
 		if m.now.Sub(rev.until) < min(ago, uptime) {
-			configs, retiered = append(configs, rev.Config), retiered || rev.APIKeys[r.APIKey] != m.config.APIKeys[r.APIKey]
+			configs = append(configs, rev.Config)
+			// Removing a key changes no tier, but listing it again may.
+			then, listed := rev.APIKeys[r.APIKey]
+			retiered = retiered || (listed && (removed || then != owner))
+			removed = !listed
 		}
+	}
+	if _, listed := m.config.APIKeys[r.APIKey]; listed && removed {
+		retiered = true
 	}
 	configs = append(configs, m.config)
 	for _, d := range demands {

@@ -51,6 +51,10 @@ func TestRefundCreatesNoQuota(t *testing.T) {
 		return with(userPolicy(limits...), func(p *Policy) { p.Tiers = map[string]Layer{"pro": layer} })
 	}
 	withKey := func(c Config) Config { c.APIKeys = map[string]Identity{apiKeyOf("ann"): {User: "ann"}}; return c }
+	withKeys := func(c Config) Config {
+		c.APIKeys = map[string]Identity{apiKeyOf("ann"): {User: "ann"}, apiKeyOf("eve"): {User: "eve"}}
+		return c
+	}
 	replay(t, on(onCluster, userPolicy(tokenRate("a", "100/s")),
 		first, pass{time.Second}, storeQuota("a", 100), later, refund{Of: 1}))
 	daily := Limit{Name: "a", Quota: "25/day"}
@@ -60,6 +64,8 @@ func TestRefundCreatesNoQuota(t *testing.T) {
 				first, pass{time.Second}, setLimit{Limit: tokenQuota("a", 100)}, later, refund{Of: 1}),
 			"the API key gets another tier": on(target, withKey(withTier(Layer{Limits: []Limit{tokenQuota("a", 100)}},
 				tokenRate("a", "100/s"))), first, pass{time.Second}, setAPIKey{User: "ann", Tier: "pro"}, later, refund{Of: 1}),
+			"the API key is revoked": on(target, withKeys(userPolicy(tokenQuota("a", 100))),
+				first, setAPIKey{User: "ann", Revoke: true}, pass{time.Second}, later, refund{Of: 1}, setAPIKey{User: "ann"}, later),
 			"the tier gains a limit": on(target,
 				withTier(Layer{Replace: true, Limits: []Limit{tokenQuota("a", 200)}}, tokenQuota("a", 100), tokenQuota("b", 50)),
 				inTier(first), renameLimit{Name: "a", To: "c"}, inTier(later), refund{Of: 1}),

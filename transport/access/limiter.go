@@ -47,16 +47,22 @@ func (l limiter) Check(ctx context.Context, req policy.Request) (policy.Decision
 			return rejection.Decision, rejection.Err
 		}
 	}
+	if l.refundsByID(req) {
+		return policy.Decision{}, errRefundByID
+	}
 	return l.next.Check(ctx, req)
 }
 
 // CheckBatch implements door.Limiter.
 func (l limiter) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result {
-	return l.checkAll(ctx, reqs, l.next.CheckBatch)
+	return l.checkAll(ctx, reqs, l.checkPermitted)
 }
 
 // CheckTogether implements door.Limiter.
 func (l limiter) CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result {
+	if slices.ContainsFunc(reqs, l.refundsByID) {
+		return slices.Repeat([]policy.Result{{Err: errRefundByID}}, len(reqs))
+	}
 	return l.checkAll(ctx, reqs, l.next.CheckTogether)
 }
 

@@ -28,7 +28,8 @@ const (
 	Admin Role = "admin" // may make every call, including changes
 	// Tenant may look up the denials of requests whose attribute "tenant" equals the token's name.
 	Tenant Role = "tenant"
-	// Customers may manage customer records and API keys, top up credits, and read usage.
+	// Customers may manage customer records and API keys, top up credits, read usage, and charge,
+	// refund or erase a customer by ID.
 	Customers Role = "customers"
 	// public is the role required by calls that anyone may make, such as health checks.
 	public Role = ""

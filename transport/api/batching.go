@@ -106,7 +106,7 @@ func (c *Client) send(e *endpoint, batch []*pendingCheck) {
 	defer cancel()
 	c.counts.batches.Add(1)
 	piggybacked := addPiggybacks(in, batch)
-	ctx, sent := trackSending(ctx)
+	ctx, call := trackSending(ctx)
 	out, err := e.checks.CheckBatch(ctx, in)
 	c.logRejection(e, err, out.GetResults())
 	if err == nil && len(out.GetResults()) != len(batch) {
@@ -131,7 +131,7 @@ func (c *Client) send(e *endpoint, batch []*pendingCheck) {
 		case errors.Is(checkErr, policy.ErrUnavailable) && c.requeue(e, pc):
 			// The node did not decide the check, so another node may.
 			refused = true
-		case err != nil && (!sent.Load() || len(pc.msg.GetRequestId()) > 0) && c.requeue(e, pc):
+		case err != nil && call.mayRepeat(pc.msg, err) && c.requeue(e, pc):
 			// The node never got the call, or the request ID makes a retry safe.
 		case errors.Is(checkErr, policy.ErrUnavailable):
 			pc.complete(d, errUndecided)

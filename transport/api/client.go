@@ -212,9 +212,9 @@ func Dial(cfg ClientConfig) (*Client, error) {
 // and its policy has a queue, Check also blocks while the request is queued. See Wait.
 //
 // The error wraps policy.ErrInvalid or policy.ErrUnknownPolicy for a bad request, and
-// policy.ErrUnavailable if the client is closed or the Fallback is FallbackError. Otherwise it is
-// the error of ctx. A check that is in flight when ctx is done or the deadline passes may still be
-// charged.
+// policy.ErrUnavailable if the client is closed, the Fallback is FallbackError, or a refund is not
+// confirmed. Otherwise it is the error of ctx. A check that is in flight when ctx is done or the
+// deadline passes may still be charged.
 func (c *Client) Check(ctx context.Context, req policy.Request) (d policy.Decision, err error) {
 	c.resolveSender(&req)
 	lookup, ok := c.decideLocally(ctx, &req, &d)

@@ -20,8 +20,8 @@ import (
 
 // requestToProto converts req to a message that shares no memory with it. Attribute values are
 // escaped with door.Text. Three things that a node accepts cannot be sent: an inline limit that is
-// not a token bucket, a name that is not UTF-8, and a priority beyond 32 bits. The error for these
-// wraps policy.ErrInvalid.
+// neither a token bucket nor a sliding window, a name that is not UTF-8, and a priority beyond 32 bits.
+// The error for these wraps policy.ErrInvalid.
 func requestToProto(req *policy.Request) (*drosselv1.CheckRequest, error) {
 	if !utf8.ValidString(req.Policy) {
 		return nil, fmt.Errorf("%w: Policy is not UTF-8", policy.ErrInvalid)
@@ -71,11 +71,14 @@ func requestToProto(req *policy.Request) (*drosselv1.CheckRequest, error) {
 		out.Key = []byte(req.Key)
 	}
 	if l := req.Limit; l != nil {
-		if l.Algorithm != bucket.TokenBucket {
+		if l.Algorithm != bucket.TokenBucket && l.Algorithm != bucket.SlidingWindow {
 			return nil, fmt.Errorf("%w: a %v in Limit cannot be sent: define it in a policy",
 				policy.ErrInvalid, l.Algorithm)
 		}
 		out.Limit = &drosselv1.Limit{Rate: policy.FormatRate(*l), Burst: proto.Int64(l.Burst)}
+		if l.Algorithm == bucket.SlidingWindow { // an older node rejects this, but would ignore a new field
+			out.Limit.Rate += " sliding"
+		}
 	}
 	return out, nil
 }
@@ -226,7 +229,7 @@ func requestFromProto(in *drosselv1.CheckRequest) (policy.Request, error) {
 
 // limitFromProto converts and validates an inline limit.
 func limitFromProto(in *drosselv1.Limit) (bucket.Limit, error) {
-	limit, err := policy.ParseRate(in.GetRate())
+	limit, err := policy.ParseInlineRate(in.GetRate())
 	if err != nil {
 		return bucket.Limit{}, fmt.Errorf("%w: limit.rate: %w", policy.ErrInvalid, err)
 	}

@@ -101,6 +101,10 @@ func (c *Client) enqueue(
 // errUndecided means that no node decided a check, so the Fallback applies.
 var errUndecided = errors.New("no node answered")
 
+// errRefundUnconfirmed replaces the Fallback for a refund.
+var errRefundUnconfirmed = fmt.Errorf("%w: no node has confirmed the refund; it is safe to repeat if it has an ID: %w",
+	policy.ErrUnavailable, context.DeadlineExceeded)
+
 // await blocks until the check completes, times out or ctx is done, and returns its error.
 func (pc *pendingCheck) await(ctx context.Context) error {
 	timer := time.NewTimer(time.Until(pc.giveUpAt))
@@ -139,6 +143,9 @@ func (c *Client) finish(ctx context.Context, pc *pendingCheck, err error) (polic
 			c.hints.setDenied(pc.hash)
 		}
 		return pc.decision, nil
+	case pc.msg.GetRefund() && (errors.Is(err, errOverloaded) || errors.Is(err, errUndecided)):
+		c.counts.errors.Add(1)
+		return policy.Decision{}, errRefundUnconfirmed
 	case errors.Is(err, errOverloaded):
 		return c.overloaded(pc.msg.GetPolicy()), nil
 	case !errors.Is(err, errUndecided):

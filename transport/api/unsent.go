@@ -4,7 +4,11 @@ import (
 	"context"
 	"sync/atomic"
 
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/stats"
+	"google.golang.org/grpc/status"
+
+	"github.com/drossel-dev/drossel/transport/api/drosselv1"
 )
 
 // When a node begins to stop, gRPC fails calls a moment before the client learns of it. Such a call has
@@ -12,25 +16,41 @@ import (
 
 type sentKey struct{}
 
-// trackSending returns the context for one call. Afterwards, sent is false if no node can have applied it.
-func trackSending(ctx context.Context) (_ context.Context, sent *atomic.Bool) {
-	sent = new(atomic.Bool)
-	return context.WithValue(ctx, sentKey{}, sent), sent
+// trackSending returns the context for one call, and what is known of it afterwards.
+func trackSending(ctx context.Context) (context.Context, *trackedCall) {
+	call := new(trackedCall)
+	return context.WithValue(ctx, sentKey{}, call), call
+}
+
+type trackedCall struct {
+	sent     atomic.Bool // a node may have applied it
+	answered atomic.Bool // its status has come from the other side, and not from a broken connection
+}
+
+// mayRepeat reports whether a check of a call that has failed with err may go to another node.
+func (c *trackedCall) mayRepeat(check *drosselv1.CheckRequest, err error) bool {
+	if !c.sent.Load() || len(check.GetRequestId()) > 0 {
+		return true
+	}
+	// A proxy has reached no node. If its node has crashed instead, the check may count twice.
+	return c.answered.Load() && status.Code(err) == codes.Unavailable && !check.GetRefund()
 }
 
 // sendTracker is the stats.Handler behind trackSending.
 type sendTracker struct{}
 
 func (sendTracker) HandleRPC(ctx context.Context, event stats.RPCStats) {
-	sent, ok := ctx.Value(sentKey{}).(*atomic.Bool)
+	call, ok := ctx.Value(sentKey{}).(*trackedCall)
 	if !ok {
 		return
 	}
 	switch event.(type) {
 	case *stats.Begin: // with retries disabled, gRPC begins again only if the server did not process the call
-		sent.Store(false)
+		call.sent.Store(false)
 	case *stats.OutHeader:
-		sent.Store(true)
+		call.sent.Store(true)
+	case *stats.InTrailer:
+		call.answered.Store(true)
 	}
 }
 

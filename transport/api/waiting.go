@@ -85,10 +85,10 @@ func (c *Client) checkWaiting(
 	call := func(ctx context.Context, conn *grpc.ClientConn, msg *drosselv1.CheckRequest) error {
 		c.counts.batches.Add(1)
 		in := &drosselv1.CheckBatchRequest{Checks: []*drosselv1.CheckRequest{msg}}
-		ctx, sent := trackSending(ctx)
+		ctx, call := trackSending(ctx)
 		out, err := drosselv1.NewRateLimiterClient(conn).CheckBatch(ctx, in)
 		switch {
-		case err != nil && (!sent.Load() || len(msg.GetRequestId()) > 0):
+		case err != nil && call.mayRepeat(msg, err):
 			return policy.ErrUnavailable
 		case err != nil || len(out.GetResults()) != 1:
 			return errUndecided

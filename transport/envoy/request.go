@@ -12,6 +12,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/door"
 	"github.com/drossel-dev/drossel/transport/headers"
+	"github.com/drossel-dev/drossel/transport/internal/route"
 )
 
 const (
@@ -148,7 +149,9 @@ func Attributes(domain string, entries []*common.RateLimitDescriptor_Entry) map[
 		case e.GetKey() == "remote_address" && attrs["ip"] == "":
 			attrs["ip"] = AttributeValue(e.GetValue())
 		case strings.EqualFold(e.GetKey(), "path") && attrs["route"] == "" && strings.HasPrefix(e.GetValue(), "/"):
-			attrs["route"] = headers.Path(e.GetValue())
+			route.Set(attrs, e.GetValue(), "")
+		case e.GetKey() == "route" && strings.HasPrefix(e.GetValue(), "/") && attrs["route"] == valueOf(e):
+			route.Set(attrs, e.GetValue(), "")
 		}
 	}
 	return attrs

@@ -62,7 +62,7 @@ func FuzzShortcuts(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if got, want := Path(text), cleanPath(text); got != want {
+		if got, want := Path(text), Path(text+"?"); got != want { // a query disables the shortcut
 			t.Errorf("Path(%q) = %q, want %q", text, got, want)
 		}
 		if got, ok := parseIPv4(text); ok {

@@ -66,7 +66,16 @@ func (l *limiter) admitCall(rpc *scope, message any) (held []*inflight.Call, err
 		} else if !c.HasSlot {
 			lim, call = l.guard.For(&req)
 		}
-		d, err := l.decide(ctx, lim, &req, named)
+		receipt := nested.NewReceipt(l.guard.Plain())
+		d, err := l.decide(ctx, lim, &req, named, &receipt)
+		receipt.Call = call.IfUsed()
+		receipt.Degraded = d.Degraded
+		if c.Policy == named { // else an outer interceptor has charged a part of the request
+			rpc.Receipt = receipt
+		}
+		if err == nil && !d.Allowed {
+			rpc.outerAdmission().Refund(ctx, &d)
+		}
 		if call.IfUsed() != nil {
 			held = append(held, call)
 			rpc.HoldsSlot = rpc.HoldsSlot || call.HoldsSlot()
@@ -100,7 +109,7 @@ func (l *limiter) admitMessage(ctx context.Context, rpc *scope, message any) err
 	if err := l.request(ctx, rpc.method, message, &req); err != nil {
 		return l.handleError(ctx, rpc.method, err)
 	}
-	d, err := l.decide(ctx, l.guard.Plain(), &req, req.Policy)
+	d, err := l.decide(ctx, l.guard.Plain(), &req, req.Policy, new(nested.Receipt))
 	if err = undecided.Err(&d, err); err == nil && !d.Allowed {
 		rpc.add(&d)
 	}
@@ -187,11 +196,15 @@ func (l *limiter) request(ctx context.Context, method string, message any, req *
 	return nil
 }
 
-// decide runs the check. named is the policy that the Options select for the call.
-func (l *limiter) decide(ctx context.Context, lim Checker, req *policy.Request, named string) (policy.Decision, error) {
+// decide runs the check, and notes in r how it has found the key. named is the policy that the Options
+// select for the call.
+func (l *limiter) decide(
+	ctx context.Context, lim Checker, req *policy.Request, named string, r *nested.Receipt,
+) (policy.Decision, error) {
 	if named != "" && req.Policy == named && l.opt.Key == nil && l.opt.Attributes != nil {
-		address, _ := callerKey(ctx, l.opt.proxies()) // An empty address is fine if the attributes form the key.
-		return l.keys.Check(ctx, lim, *req, address)
+		r.Keys = l.keys
+		r.Address, _ = callerKey(ctx, l.opt.proxies()) // An empty address is fine if the attributes form the key.
+		return l.keys.Check(ctx, lim, *req, r.Address)
 	}
 	return lim.Check(ctx, *req)
 }

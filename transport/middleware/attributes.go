@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
-	"strings"
 
 	"github.com/drossel-dev/drossel/transport/headers"
+	"github.com/drossel-dev/drossel/transport/internal/route"
 )
 
 // HeaderKey returns an Options.Key that uses the first value of a header, such as an API key.
@@ -27,12 +27,12 @@ func HeaderKey(name string) func(*http.Request) (string, error) {
 //
 //   - method
 //   - host, normalized with headers.Host
-//   - route: the http.ServeMux pattern that matched, or else the path normalized with headers.Path
+//   - route: http.Request.Pattern with any stripped prefix, or else the path normalized with headers.Path
 //   - ip: the address that ClientAddress finds, but in full, since policies choose the prefix
 //     length
 //
-// Behind the ServeMux pattern "/", every route is "/". If policies match on the path, wrap the
-// ServeMux in the middleware.
+// Behind a router there are also route_path and route_local, by which conditions on route match the path
+// as well as the pattern.
 func Attributes(r *http.Request, trustedProxies int) map[string]string {
 	addr, _ := headers.Proxies{Number: trustedProxies}.ClientOf(r)
 	return attributes(r, addr)
@@ -47,11 +47,7 @@ func AttributesBehind(r *http.Request, trustedNetworks []netip.Prefix) map[strin
 
 func attributes(r *http.Request, client netip.Addr) map[string]string {
 	attrs := map[string]string{"method": r.Method}
-	if slash := strings.IndexByte(r.Pattern, '/'); slash >= 0 {
-		attrs["route"] = r.Pattern[slash:] // without method and host
-	} else {
-		attrs["route"] = headers.Path(r.URL.EscapedPath())
-	}
+	route.SetRequest(attrs, r)
 	if r.Host != "" {
 		attrs["host"] = headers.Host(r.Host)
 	}

@@ -31,7 +31,8 @@ import (
 // With Options.CountIf, only some responses count, such as failed logins.
 //
 // Middlewares can be nested. The headers then report the tightest limit, and a bucket that an outer
-// middleware has charged for the request is not charged the same cost again.
+// middleware has charged for the request is not charged the same cost again. A request that an inner
+// limit denies is refunded to the outer ones.
 //
 // New panics if headers.Validate rejects Options.Headers, or if Options.InFlight is set and lim
 // does not support reservations.
@@ -70,7 +71,8 @@ type limiter struct {
 	warning  headers.ProxyWarning
 	handlers atomic.Int64 // number of handlers that the middleware wraps
 
-	warnOfKey func()
+	warnOfKey     func()
+	notedCatchAll atomic.Bool
 }
 
 func (l *limiter) limit(w http.ResponseWriter, r *http.Request, next http.Handler) {
@@ -125,7 +127,10 @@ func (l *limiter) admit(w http.ResponseWriter, r *http.Request, next http.Handle
 	defer call.End(ctx)
 	var d policy.Decision
 	var err error
+	receipt := nested.NewReceipt(l.guard.Plain())
 	if q.keyFromAttributes {
+		receipt.Keys = &l.keys
+		receipt.Address = q.address
 		d, err = l.keys.Check(ctx, lim, q.Request, q.address)
 	} else {
 		d, err = lim.Check(ctx, q.Request)
@@ -135,6 +140,8 @@ func (l *limiter) admit(w http.ResponseWriter, r *http.Request, next http.Handle
 		return
 	}
 	call = call.IfUsed()
+	receipt.Call = call
+	receipt.Degraded = d.Degraded
 	if d.User != nil {
 		l.warnOfKey()
 	}
@@ -143,16 +150,18 @@ func (l *limiter) admit(w http.ResponseWriter, r *http.Request, next http.Handle
 	switch {
 	case !d.Allowed:
 		inflight.Excuse(ctx)
+		outer.Refund(ctx, &d)
 		l.opt.OnDeny(w, r, d)
 	case d.Wait() > 0 && sleep.For(ctx, d.Wait()) != nil:
 		w.WriteHeader(http.StatusServiceUnavailable)
 	case outer == nil && call == nil && d.User == nil && header != nil && l.handlers.Load() == 1:
 		// Fast path: the registry avoids copying the request for a new context.
-		defer nested.Register(header, l.layer, &q.Request, &d).Remove()
+		defer nested.Register(header, l.layer, &q.Request, &d, &receipt).Remove()
 		next.ServeHTTP(w, r)
 	default: // unlike the registry, a context also works through a handler that buffers the response
 		p := new(admittedRequest)
 		p.Decision = d
+		p.Receipt = receipt
 		p.User = d.User
 		p.HoldsSlot = call.HoldsSlot()
 		p.Init(ctx, outer, l.layer, &q.Request)

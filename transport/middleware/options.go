@@ -34,7 +34,7 @@ type Options struct {
 	//
 	// Default: Attributes form the policy's key. If Attributes is nil or omits the key attribute,
 	// the key is the client's address, as found by ClientAddress with TrustedProxies or
-	// TrustedNetworks.
+	// TrustedNetworks. The address never replaces the user, tenant or tier of an API key.
 	Key func(*http.Request) (string, error)
 	// TrustedProxies is the number of your own proxies that each request passes, including load
 	// balancers. Too high a number lets clients forge their address. Too low a number mistakes a

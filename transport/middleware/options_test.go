@@ -124,7 +124,7 @@ func TestAttributes(t *testing.T) {
 		t.Errorf("-want +got:\n%s", diff)
 	}
 	r.Pattern, r.RemoteAddr, r.Host = "PUT example.com/{x}/c", "@", ""
-	want = map[string]string{"method": "PUT", "route": "/{x}/c"}
+	want = map[string]string{"method": "PUT", "route": "/{x}/c", "route_path": "/a%2Fb/c"}
 	if diff := cmp.Diff(want, middleware.Attributes(r, 0)); diff != "" {
 		t.Errorf("-want +got:\n%s", diff)
 	}

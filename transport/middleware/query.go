@@ -56,6 +56,9 @@ func (l *limiter) buildQuery(r *http.Request, q *query) (err error) {
 	if err != nil {
 		return fmt.Errorf("key of the request: %w", err)
 	}
+	if q.Attributes != nil {
+		l.noteCatchAll(r.Context(), q.Attributes)
+	}
 	if opt.Cost != nil {
 		q.Cost = opt.Cost(r)
 	}

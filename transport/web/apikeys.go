@@ -191,6 +191,9 @@ func pageQuery(r *http.Request, filters ...string) (q policy.KeyQuery, err error
 				policy.ErrInvalid, name, strings.Join(filters, ", "))
 		}
 		value := values[len(values)-1]
+		if value == "" && (name == "tenant" || name == "user") {
+			return q, emptyFilterError(name)
+		}
 		switch name {
 		case "prefix", "tenant_prefix":
 			q.Prefix = value
@@ -212,4 +215,9 @@ func pageQuery(r *http.Request, filters ...string) (q policy.KeyQuery, err error
 		}
 	}
 	return q, nil
+}
+
+// emptyFilterError is for an identifier that is empty, and would otherwise select everything.
+func emptyFilterError(name string) error {
+	return fmt.Errorf("%w: %s is empty: give a name, or omit the parameter to select all", policy.ErrInvalid, name)
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/drossel-dev/drossel/transport/headers"
+	"github.com/drossel-dev/drossel/transport/internal/route"
 )
 
 // An attributeReader reads the attributes of a request from the headers that a gateway sends.
@@ -60,9 +61,7 @@ func attributes(h http.Header, from map[string]string, proxies headers.Proxies) 
 			}
 		case len(values) != 1 || values[0] == "":
 		case name == "route":
-			if route := headers.Path(values[0]); route != "" {
-				attrs[name] = route
-			}
+			route.Set(attrs, values[0], "")
 		case name == "host":
 			attrs[name] = headers.Host(values[0])
 		default:

@@ -79,6 +79,8 @@ type Config struct {
 	Customers Customers
 	// Customer returns the response of GET /v1/customers/ID. It needs Customers.
 	Customer func(ctx context.Context, id string) (any, error)
+	// EraseCustomer backs POST /v1/customers/ID/erase, and returns a report of what it erased.
+	EraseCustomer func(ctx context.Context, id string) (any, error)
 	// Auth configures /v1/auth, the endpoint for gateways.
 	Auth *AuthConfig
 	// Leases returns the response of /v1/leases.
@@ -213,6 +215,7 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routeMux) {
 	if cfg.Customers != nil {
 		s.customers(mux, cfg.Customers, cfg.Customer)
 	}
+	s.backendRoutes(route, &cfg)
 	if cfg.Leases != nil {
 		route(http.MethodGet, "/v1/leases", s.view(cfg.Leases))
 	}
@@ -260,8 +263,17 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routeMux) {
 			overrides.ServeHTTP(w, r) // bypass the mux, which would clean keys such as ".." out of the path
 			return
 		}
+		if hasEmptyID(r) { // the mux would redirect to the customer or key that the next segment names
+			writeError(w, http.StatusBadRequest, "invalid_argument", "the ID in the path is empty")
+			return
+		}
 		mux.ServeHTTP(w, r)
 	}), mux
+}
+
+func hasEmptyID(r *http.Request) bool {
+	path := r.URL.EscapedPath()
+	return strings.HasPrefix(path, customersPath+"//") || strings.HasPrefix(path, apiKeysPath+"//")
 }
 
 // methodNotAllowed returns a handler that responds with 405 and lists the allowed methods. Released

@@ -106,6 +106,9 @@ func keyQuery(r *http.Request) (q policy.KeyQuery, err error) {
 		value := values[len(values)-1]
 		switch name {
 		case "policy":
+			if value == "" {
+				return q, emptyFilterError(name)
+			}
 			q.Policy = value
 		case "prefix":
 			q.Prefix = value

@@ -14,6 +14,7 @@ import (
 	"github.com/drossel-dev/drossel/transport/headers"
 	"github.com/drossel-dev/drossel/transport/internal/attributekey"
 	"github.com/drossel-dev/drossel/transport/internal/nested"
+	"github.com/drossel-dev/drossel/transport/internal/route"
 )
 
 // httpBody is the field "http" of a check or reservation. A middleware in another language uses it
@@ -144,10 +145,11 @@ func (h *httpBody) withAttributes(attributes map[string]string) map[string]strin
 	if value(h.host) != "" {
 		all["host"] = headers.Host(*h.host)
 	}
-	if h.path != nil {
-		all["route"] = headers.Path(*h.path)
+	if _, isSet := attributes[route.Route]; h.path != nil && !isSet {
+		route.Set(all, *h.path, attributes[route.Pattern])
 	}
 	maps.Copy(all, attributes)
+	delete(all, route.Pattern)
 	return all
 }
 

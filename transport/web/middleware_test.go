@@ -109,7 +109,9 @@ func TestHTTPRequestIsNormalized(t *testing.T) {
 	type attributes = map[string]string
 	for body, want := range map[string]policy.Request{
 		`{"http": {"method": "GET", "host": "A.example:80", "path": "/x/../%70ages?q", "ip": "::ffff:1.2.3.4"}}`: {
-			Attributes: attributes{"method": "GET", "host": "a.example", "route": "/pages", "ip": "1.2.3.4"},
+			Attributes: attributes{
+				"method": "GET", "host": "a.example", "route": "/pages", "route_path": "/x/../%70ages", "ip": "1.2.3.4",
+			},
 		},
 		`{"attributes": {"route": "/a/:id", "ip": "x"}, "http": {"path": "/a/1", "ip": "1.2.3.4"}}`: {
 			Attributes: attributes{"route": "/a/:id", "ip": "x"},

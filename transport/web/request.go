@@ -174,7 +174,7 @@ func (c *checkBody) request() (policy.Request, error) {
 	if c.limit == nil {
 		return req, nil
 	}
-	l, err := policy.ParseRate(value(c.limit.rate))
+	l, err := policy.ParseInlineRate(value(c.limit.rate))
 	if err != nil {
 		return req, c.limitError(fmt.Errorf("limit.rate: %w", err))
 	}

@@ -59,8 +59,9 @@ func Routes(n *node.Node, hasOwnToken bool) (web.Config, *prometheus.Registry) {
 		Upgrade:    upgradeAPI{n},
 		Tokens:     tokenAPI{n, hasOwnToken},
 
-		Customers: n.Customers(),
-		Customer:  func(ctx context.Context, id string) (any, error) { return n.Customers().Get(ctx, id) },
+		Customers:     n.Customers(),
+		Customer:      func(ctx context.Context, id string) (any, error) { return n.Customers().Get(ctx, id) },
+		EraseCustomer: func(ctx context.Context, id string) (any, error) { return n.Customers().Erase(ctx, id) },
 
 		Backup: func(ctx context.Context, w io.Writer) error {
 			_, err := store.Backup(ctx, n, w)

@@ -402,6 +402,16 @@ operations:
       - *reason
     returns: KeyResult
     errors: [400]
+  POST /v1/api-keys/{hash}/rotate:
+    id: rotateAPIKey
+    customers: true
+    tag: Customers
+    summary: Rotate an API key
+    description: Generates a key with the same settings, and retires the old one. Only this response has the secret.
+    parameters: [*keyHash, *reason]
+    body: RotateRequest
+    returns: APIKeyResult
+    errors: [400, 404, 413, 415]
   GET /v1/customers:
     id: listCustomers
     customers: true
@@ -457,6 +467,36 @@ operations:
       - *reason
     returns: CustomerResult
     errors: [400]
+  POST /v1/customers/{id}/charge:
+    id: chargeCustomer
+    customers: true
+    tag: Customers
+    summary: Charge a customer
+    description: Decides and bills a check without an API key. A denial charges nothing.
+    parameters: [*customerID]
+    body: CustomerCharge
+    returns: Decision
+    errors: [400, 404, 413, 415]
+  POST /v1/customers/{id}/refund:
+    id: refundCustomer
+    customers: true
+    tag: Customers
+    summary: Refund a customer
+    description: Returns the cost of a check or a charge, and corrects the bill.
+    parameters: [*customerID]
+    body: CustomerRefund
+    returns: Decision
+    errors: [400, 404, 413, 415]
+  POST /v1/customers/{id}/erase:
+    id: eraseCustomer
+    customers: true
+    tag: Customers
+    summary: Erase a customer
+    description: Removes their record, API keys, overrides, credits and usage. After status 503, repeat the call.
+    parameters: [*customerID, *reason]
+    body: EraseRequest
+    returns: ForgottenKeys
+    errors: [400, 404, 413, 415]
   GET /v1/usage:
     id: getUsage
     customers: true

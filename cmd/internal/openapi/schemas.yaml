@@ -112,7 +112,7 @@ written:
     additionalProperties: false
     required: [rate]
     properties:
-      rate: {type: string, examples: [10/min]}
+      rate: {type: string, examples: [10/min, 17/3s sliding]}
       burst: {type: integer, format: int64, description: The bucket size. The default is the count of the rate.}
   DecidedBy:
     type: string
@@ -410,6 +410,32 @@ written:
     properties:
       key: {$ref: ~APIKey}
       secret: {type: string, description: A generated key. It cannot be retrieved again.}
+  RotateRequest:
+    type: object
+    additionalProperties: false
+    properties:
+      grace: {$ref: ~DurationInput, description: How long the old key still works. By default it is revoked at once.}
+  CustomerCharge:
+    type: object
+    additionalProperties: false
+    required: [policy]
+    properties: &customerCharge
+      policy: {type: string, description: A policy whose key has the attribute that identifies customers.}
+      attributes: {$ref: ~Attributes}
+      cost: {type: integer, format: int64, minimum: 0, description: The cost in requests. The default is 1.}
+      costs: {$ref: ~Amounts, description: The costs in other units.}
+      request_id: {type: string, description: An idempotency key. Retries within two minutes are applied once.}
+  CustomerRefund:
+    type: object
+    additionalProperties: false
+    required: [policy]
+    properties:
+      <<: *customerCharge
+      ago: {$ref: ~DurationInput, description: The time since the charge.}
+  EraseRequest:
+    type: object
+    description: An empty object.
+    additionalProperties: false
   CustomerFields:
     type: object
     additionalProperties: false

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/cmd/internal/review"
 	"github.com/drossel-dev/drossel/cmd/internal/schema"
+	"github.com/drossel-dev/drossel/node/review"
 )
 
 // policyPages are the pages of the manual in which every YAML block is a complete policy file.

@@ -14,9 +14,9 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
-	"github.com/drossel-dev/drossel/cmd/internal/review"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/logflood"
+	"github.com/drossel-dev/drossel/node/review"
 	"github.com/drossel-dev/drossel/node/source"
 	"github.com/drossel-dev/drossel/node/source/consul"
 	"github.com/drossel-dev/drossel/node/source/etcd"

@@ -7,8 +7,8 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cases"
-	"github.com/drossel-dev/drossel/cmd/internal/review"
 	"github.com/drossel-dev/drossel/cmd/internal/starter"
+	"github.com/drossel-dev/drossel/node/review"
 )
 
 // TestStarters: each is valid, without warnings, and passes its tests.

@@ -21,7 +21,7 @@ func (a *APIKeys) Generate(ctx context.Context, k policy.APIKey) (secret string,
 		return "", r
 	}
 	keys := []policy.APIKey{k}
-	r.KeyResult = a.set(ctx, keys)[0]
+	r.KeyResult = a.set(ctx, keys, rememberOwners)[0]
 	if r.Err != nil {
 		return "", r
 	}

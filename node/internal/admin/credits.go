@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -79,6 +80,8 @@ func (c *Credits) resolve(ctx context.Context, req *policy.TopUp) (*topUp, error
 		problem = "policy is missing: name the policy with the credits"
 	case req.ID == "" || len(req.ID) > maxTopUpID:
 		problem = fmt.Sprintf("id has %d bytes, want 1 to %d: give the ID of the payment", len(req.ID), maxTopUpID)
+	case slices.Contains(req.Parts, ""):
+		problem = "the key is empty: name the customer who has paid"
 	case !o.store.HasDisk():
 		problem = "a restart would lose top-ups: start all nodes with --data-dir, or set Config.Store and Config.Groups"
 	}

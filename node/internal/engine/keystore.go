@@ -36,3 +36,5 @@ func (noStore) Find(context.Context, bucket.ID) (transport.Entry, string, error)
 }
 
 func (noStore) Move(context.Context, []keystore.Move) error { return nil }
+
+func (noStore) RevokedKey(context.Context, bucket.ID) (*policy.APIKey, error) { return nil, nil }

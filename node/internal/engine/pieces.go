@@ -52,10 +52,21 @@ func (g *group) identifyPieces(ctx context.Context) {
 
 // join returns a request with the attributes on which the given pieces do not disagree.
 func (g *group) join(pieces []int) policy.Request {
-	whole := policy.Request{Attributes: make(map[string]string), Refund: true}
+	whole := policy.Request{Attributes: make(map[string]string), Refund: true, Phase: policy.Completion, Cost: 1}
+	whole.Limit = g.reqs[pieces[0]].Limit
 	for _, i := range pieces {
 		maps.Copy(whole.Attributes, g.reqs[i].Attributes)
 		whole.Refund = whole.Refund && g.reqs[i].Refund
+		if g.reqs[i].Limit == nil { // only inline limits need no key
+			whole.Limit = nil
+		}
+		switch req := &g.reqs[i]; { // the whole is a late charge only if each piece may be one
+		case req.Refund || req.Phase == policy.Completion:
+		case req.CheckOnly || req.Phase == policy.Admission || whole.Phase == policy.Admission:
+			whole.Phase = policy.Admission
+		default:
+			whole.Phase = policy.AnyPhase
+		}
 	}
 	for _, i := range pieces {
 		for name, value := range g.reqs[i].Attributes {

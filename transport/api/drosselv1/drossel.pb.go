@@ -383,7 +383,7 @@ func (x *CheckRequest) GetCanReserve() bool {
 
 type Limit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// COUNT/PERIOD: "10/min", "20/s", "10/250ms".
+	// COUNT/PERIOD: "10/min", "20/s", "10/250ms". "17/3s sliding" is a sliding window.
 	Rate string `protobuf:"bytes,1,opt,name=rate,proto3" json:"rate,omitempty"`
 	// The capacity of the bucket. Absent means the rate's count; 0 blocks everything.
 	Burst         *int64 `protobuf:"varint,2,opt,name=burst,proto3,oneof" json:"burst,omitempty"`

@@ -12,6 +12,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/headers"
+	"github.com/drossel-dev/drossel/transport/internal/route"
 )
 
 // A Checker decides requests.
@@ -36,7 +37,12 @@ type Finder struct {
 // client's address as a key, or "" if it is unknown.
 func (f *Finder) Check(ctx context.Context, lim Checker, req policy.Request, address string) (policy.Decision, error) {
 	if n, ok := lim.(hasPolicies); ok {
-		if p, err := n.Policies().Policy(req.Policy); err == nil {
+		set := n.Policies()
+		switch p, err := set.Policy(req.Policy); {
+		case err != nil:
+		case isIdentified(set, p, &req):
+			addAddress(&req, strings.Split(p.Key[0], "|"), address)
+		default:
 			req.Key = f.keyFor(ctx, p, &req, address)
 		}
 		return lim.Check(ctx, req)
@@ -44,6 +50,12 @@ func (f *Finder) Check(ctx context.Context, lim Checker, req policy.Request, add
 	// The policies are unknown: try the attributes, and retry with the address if the key is missing.
 	d, err := lim.Check(ctx, req)
 	missing, ok := errors.AsType[*policy.MissingKeyError](err)
+	if ok && strings.Contains(err.Error(), fromAPIKey) {
+		if addAddress(&req, missing.Attributes, address) {
+			return lim.Check(ctx, req)
+		}
+		return d, err
+	}
 	if ok && address != "" && !containsAny(req.Attributes, missing.Attributes) {
 		req.Key = address
 		if d, retryErr := lim.Check(ctx, req); !errors.Is(retryErr, policy.ErrMismatch) {
@@ -52,6 +64,37 @@ func (f *Finder) Check(ctx context.Context, lim Checker, req policy.Request, add
 		}
 	}
 	return d, err
+}
+
+// fromAPIKey is in a node's error for a missing attribute that only an API key can supply.
+const fromAPIKey = "come only from the API key"
+
+// isIdentified reports whether the node takes the only part of p's key from an API key or a customer record.
+func isIdentified(set *policy.Set, p *policy.Policy, req *policy.Request) bool {
+	if len(p.Key) != 1 {
+		return false
+	}
+	verifies := set.APIKeys().Verifies(req) && !set.APIKeys().Shadow
+	for name := range strings.SplitSeq(p.Key[0], "|") {
+		if verifies && (name == "user" || name == "tenant") {
+			return true
+		}
+		if name == policy.TierAttribute && (verifies || set.CustomerAttribute() != "") {
+			return true
+		}
+	}
+	return false
+}
+
+// addAddress sets the attribute ip if it is missing and among names, as in "user|ip". It reports whether it did.
+func addAddress(req *policy.Request, names []string, address string) bool {
+	if _, isSet := req.Attributes["ip"]; isSet || address == "" || !slices.Contains(names, "ip") {
+		return false
+	}
+	all := map[string]string{"ip": address}
+	maps.Copy(all, req.Attributes)
+	req.Attributes = all
+	return true
 }
 
 // keyFor returns the explicit key of a request, or "" if its attributes form the key.
@@ -81,7 +124,9 @@ func (f *Finder) keyFor(ctx context.Context, p *policy.Policy, req *policy.Reque
 
 // standardAttributes are commonly set for tiers, conditions and weights, so they are not misspelt
 // keys.
-var standardAttributes = []string{policy.TierAttribute, "model", "method", "route", "host", "ip"}
+var standardAttributes = []string{
+	policy.TierAttribute, "model", "method", route.Route, route.Path, route.Local, "host", "ip",
+}
 
 // MayHaveKey reports whether one of these attributes may be meant to identify the client.
 func MayHaveKey(attributes map[string]string) bool {
@@ -97,7 +142,7 @@ func MayHaveKey(attributes map[string]string) bool {
 // noteFallback is called when the address replaces a key attribute with one of the wanted names. That is
 // suspicious if the request has an attribute that may have been meant as the key.
 func (f *Finder) noteFallback(ctx context.Context, req *policy.Request, wanted []string) {
-	if len(wanted) == 1 && wanted[0] == "ip" || !MayHaveKey(req.Attributes) {
+	if req.Refund || slices.Equal(wanted, []string{"ip"}) || !MayHaveKey(req.Attributes) {
 		return
 	}
 	if f.Misspelt != nil {

@@ -102,6 +102,7 @@ type Call struct {
 	outer   *Call                                 // the Call of an enclosing middleware or interceptor, or nil
 	outcome func(context.Context) context.Context // marks the settlement; nil after a success
 	excused atomic.Bool
+	waived  atomic.Bool
 }
 
 // Check reserves for the request, and returns the decision.
@@ -146,6 +147,9 @@ const (
 	settleWait = 100 * time.Millisecond
 )
 
+// Waive makes End charge nothing for the reservation.
+func (c *Call) Waive() { c.waived.Store(true) }
+
 // End releases the slot, and settles the reservation at the request's declared costs, or refunds an
 // attempt that does not count. ctx may already be done. Only the first call has an effect.
 func (c *Call) End(ctx context.Context) {
@@ -166,7 +170,7 @@ func (c *Call) End(ctx context.Context) {
 	if c.outcome != nil && !c.excused.Load() {
 		ctx = c.outcome(ctx)
 	}
-	if c.attempt.isUncounted() {
+	if c.attempt.isUncounted() || c.waived.Load() {
 		detach(ctx, func(ctx context.Context) { c.cancelAttempt(ctx, id) })
 		return
 	}

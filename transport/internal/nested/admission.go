@@ -20,6 +20,8 @@ type Admission struct {
 	User *policy.APIKey
 	// HoldsSlot is set if the layer has reserved a concurrency slot.
 	HoldsSlot bool
+	// Receipt is for Refund.
+	Receipt Receipt
 
 	layer   *Layer // nil if the layer checked nothing
 	outer   *Admission

@@ -7,6 +7,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/headers"
+	"github.com/drossel-dev/drossel/transport/internal/route"
 )
 
 // hasPolicies is implemented by a node. A remote client does not know the policies.
@@ -98,12 +99,18 @@ func (l *Layer) Remaining(outer *Admission, req *policy.Request) []Check {
 }
 
 func sameAttributes(a, b map[string]string, anyRoute bool) bool {
-	for name, value := range a {
-		if other, ok := b[name]; !ok || other != value && (!anyRoute || name != "route") {
-			return false
+	includes := func(all, some map[string]string) bool {
+		for name, value := range some {
+			if anyRoute && route.IsAttribute(name) {
+				continue
+			}
+			if other, ok := all[name]; !ok || other != value {
+				return false
+			}
 		}
+		return true
 	}
-	return len(a) == len(b)
+	return includes(a, b) && includes(b, a)
 }
 
 // remainingByPolicy is Remaining for a limiter whose policies are known, so that each policy can be

@@ -23,6 +23,7 @@ type Entry struct {
 	layer    *Layer
 	params   checkParams
 	decision policy.Decision
+	receipt  Receipt
 	claimed  bool // set once OuterHTTP has returned this entry
 }
 
@@ -44,13 +45,14 @@ func shardOf(key uintptr) *shard { return &registry[uint64(key)*0x9e3779b97f4a7c
 
 // Register records that l has admitted req, whose response has the non-nil header h. The caller must
 // call Remove when its handler returns.
-func Register(h http.Header, l *Layer, req *policy.Request, d *policy.Decision) *Entry {
+func Register(h http.Header, l *Layer, req *policy.Request, d *policy.Decision, r *Receipt) *Entry {
 	e := entries.Get().(*Entry)
 	e.key = keyOf(h)
 	e.header = h
 	e.layer = l
 	e.params = paramsOf(req)
 	e.decision = *d
+	e.receipt = *r
 	e.claimed = false
 	s := shardOf(e.key)
 	s.mu.Lock()
@@ -98,7 +100,7 @@ func find(ctx context.Context, h http.Header, claim bool) *Admission {
 	for e := s.first.Load(); e != nil; e = e.next {
 		if e.key == key && !(claim && e.claimed) {
 			e.claimed = e.claimed || claim
-			return &Admission{Context: ctx, Decision: e.decision, layer: e.layer, params: e.params}
+			return &Admission{Context: ctx, Decision: e.decision, Receipt: e.receipt, layer: e.layer, params: e.params}
 		}
 	}
 	return nil

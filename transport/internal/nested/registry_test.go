@@ -13,7 +13,7 @@ func TestRegistry(t *testing.T) {
 	headers, all := make([]http.Header, 3*len(registry)), make([]*Entry, 3*len(registry))
 	for i := range headers {
 		headers[i] = http.Header{}
-		all[i] = Register(headers[i], new(Layer), new(policy.Request), &policy.Decision{Remaining: int64(i)})
+		all[i] = Register(headers[i], new(Layer), new(policy.Request), &policy.Decision{Remaining: int64(i)}, new(Receipt))
 	}
 	for _, i := range machine.Rand(t, 0).Perm(len(all)) {
 		if a := OuterHTTP(t.Context(), headers[i]); a == nil || a.Decision.Remaining != int64(i) {

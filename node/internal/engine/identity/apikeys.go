@@ -24,6 +24,7 @@ type apiKeys struct {
 	denials  *record.Denials
 	guesses  *guessLimit
 	watch    *apikeys.Watch
+	removed  *apikeys.Removed
 	lookups  chan struct{} // a semaphore
 	verdicts [policy.KeyExpired + 1]atomic.Uint64
 
@@ -31,19 +32,30 @@ type apiKeys struct {
 }
 
 // identify gives req the owner of its API key, and reports whether that has decided the request.
-func (a *apiKeys) identify(ctx context.Context, set *rules.Set, req *policy.Request, d *policy.Decision) (decided bool) {
+func (a *apiKeys) identify(
+	ctx context.Context, op Operation, set *rules.Set, req *policy.Request, d *policy.Decision,
+) (decided bool) {
 	keys := set.Policies.APIKeys()
 	if !keys.Verifies(req) {
 		return false
 	}
 	var k *policy.APIKey
 	var v policy.KeyVerdict
+	revoked := false
 	verify := func() policy.KeyVerdict {
 		k, v = a.verify(ctx, set, req)
+		revoked = v == policy.KeyRevoked
+		if v == policy.KeyMissing && needsNoKey(req) {
+			v = policy.KeyValid
+			return v
+		}
+		if v != policy.KeyValid {
+			k, v = a.verifyEnded(ctx, op, set, req, v)
+		}
 		a.count(req, v)
 		return v
 	}
-	if keys.Invalid == "" || keys.Shadow || req.Refund || req.Attributes[keys.Attribute] == "" {
+	if keys.Invalid == "" || keys.Shadow || declaresEnd(req) || req.Attributes[keys.Attribute] == "" {
 		verify()
 	} else if limit := a.guesses.guard(ctx, set, req.Attributes, verify); !limit.Allowed {
 		req.Identify(nil)
@@ -60,7 +72,7 @@ func (a *apiKeys) identify(ctx context.Context, set *rules.Set, req *policy.Requ
 		policy.ReportIdentity(ctx, k)
 	}
 	req.Identify(k)
-	if req.Ago > 0 && k != nil && set.Policies.HasTiers() && set.Policies.APIKey(k.Hash) == nil {
+	if req.Ago > 0 && k != nil && !revoked && set.Policies.HasTiers() && set.Policies.APIKey(k.Hash) == nil {
 		a.noteStored(ctx, set, a.storeID(k.Hash), k.Hash, req.Ago)
 	}
 	if decided = keys.Denies(v) && !set.Exempts(req); decided {
@@ -79,15 +91,15 @@ func (a *apiKeys) noteStored(
 	defer cancel()
 	if e, _, err := a.store.Get(ctx, id); err != nil {
 		set.NoteStoredKey(h, 0)
-	} else if ago := time.Since(time.UnixMicro(int64(e.Number))) - apikeys.UsableFor; ago < checkedAgo {
-		set.NoteStoredKey(h, ago)
+	} else {
+		noteChange(set, h, time.UnixMicro(int64(e.Number)), checkedAgo)
 	}
 }
 
 // denyMissing denies a request without attributes if an API key is required, and reports whether it did.
 func (a *apiKeys) denyMissing(set *rules.Set, req *policy.Request, d *policy.Decision) (decided bool) {
 	keys := set.Policies.APIKeys()
-	if !keys.IsRequired() || !keys.Verifies(req) {
+	if !keys.IsRequired() || !keys.Verifies(req) || needsNoKey(req) {
 		return false
 	}
 	a.count(req, policy.KeyMissing)
@@ -106,8 +118,9 @@ func (a *apiKeys) count(req *policy.Request, v policy.KeyVerdict) {
 // deny denies a request for its API key, and records that.
 func (a *apiKeys) deny(v policy.KeyVerdict, req *policy.Request, d *policy.Decision) {
 	switch {
-	case req.Refund: // it succeeds without effect
+	case req.Refund: // it denies nothing that is decided with it; the engine reports the error
 		*d = policy.Decision{Allowed: true, DecidedBy: policy.InvalidAPIKey, Node: a.cl.Name}
+		d.Degraded = v == policy.KeyUnchecked
 	case v == policy.KeyUnchecked:
 		*d = a.denial(v)
 		a.unchecked.Add(1)
@@ -131,6 +144,15 @@ func (a *apiKeys) verify(ctx context.Context, set *rules.Set, req *policy.Reques
 	if text == "" {
 		return nil, policy.KeyMissing
 	}
+	found := a.find(ctx, set, text)
+	if found.Key != nil && !found.Key.IsFor(req) {
+		return nil, policy.KeyMisplaced
+	}
+	return a.unlessExpired(found.Key, found.Verdict)
+}
+
+// find returns the cached answer for the text of a key, or else looks it up.
+func (a *apiKeys) find(ctx context.Context, set *rules.Set, text string) apikeys.Answer {
 	id, now := set.APIKeys.ID(text), a.cl.Elapsed()
 	found, fresh := set.APIKeys.Find(id, now, a.watch)
 	if !fresh {
@@ -144,10 +166,7 @@ func (a *apiKeys) verify(ctx context.Context, set *rules.Set, req *policy.Reques
 			}
 		}
 	}
-	if found.Key != nil && !found.Key.IsFor(req) {
-		return nil, policy.KeyMisplaced
-	}
-	return a.unlessExpired(found.Key, found.Verdict)
+	return found
 }
 
 // known returns the API key of a request if it is valid, and that needs no lookup.

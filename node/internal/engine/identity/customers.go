@@ -33,7 +33,9 @@ func (c *customers) identify(
 		return false
 	}
 	found := c.find(ctx, id, c.cl.LookupTimeout)
-	if c.denies(set, found, req, set.HasEnded(req, op == Reserve), d) {
+	suspended := found.Customer != nil && found.Customer.Suspended
+	ended := suspended && (set.HasEnded(req, op == Reserve) || isLateCharge(op, set, req))
+	if c.denies(set, found, req, ended, d) {
 		return true
 	}
 	if req.User != nil && req.User.Hash != (policy.KeyHash{}) {

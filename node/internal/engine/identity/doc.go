@@ -7,6 +7,8 @@
 //	the API key                 who are the user, the tenant and the tier?  apikeys.go
 //	the customer's record       which tier and billing day? Suspended?      customers.go
 //
+// Refunds and late charges also pass with a key that has recently stopped working: see finish.go.
+//
 // An [Operation] names each way in which a caller departs from these steps. The lookups in lookup.go
 // serve reports and operator commands, and decide no request.
 //

@@ -17,6 +17,7 @@ type Store interface {
 	// OwnAPIKey looks up an API key without asking another node, if it can.
 	OwnAPIKey(id bucket.ID, hash policy.KeyHash) (k *policy.APIKey, v policy.KeyVerdict, ok bool)
 	APIKey(ctx context.Context, id bucket.ID, hash policy.KeyHash) (*policy.APIKey, policy.KeyVerdict, error)
+	RevokedKey(ctx context.Context, id bucket.ID) (*policy.APIKey, error)
 	Get(ctx context.Context, id bucket.ID) (override transport.Entry, owner string, err error)
 	Find(ctx context.Context, id bucket.ID) (entry transport.Entry, owner string, err error)
 }
@@ -51,7 +52,7 @@ func New(cfg Config) *Identifier {
 	id.guesses = guessLimit{cl: cl, denials: cfg.Denials, decide: cfg.Limiter}
 	id.keys = apiKeys{
 		cl: cl, store: cfg.Store, denials: cfg.Denials, guesses: &id.guesses, watch: cfg.Watch,
-		lookups: make(chan struct{}, maxLookups),
+		lookups: make(chan struct{}, maxLookups), removed: &cfg.Rules.RemovedKeys,
 	}
 	id.customers = customers{cl: cl, denials: cfg.Denials, keys: &id.keys, cache: apikeys.New()}
 	return id
@@ -130,7 +131,7 @@ func (id *Identifier) Identify(
 			}
 		}
 		waived := op == Trusted && req.Attributes[keys.Attribute] == ""
-		if !waived && id.keys.identify(ctx, set, req, d) {
+		if !waived && id.keys.identify(ctx, op, set, req, d) {
 			return Result{Outcome: Denied}
 		}
 	}

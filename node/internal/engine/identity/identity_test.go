@@ -47,6 +47,8 @@ func (fakeStore) APIKey(_ context.Context, _ bucket.ID, h policy.KeyHash) (*poli
 	return nil, policy.KeyUnknown, nil
 }
 
+func (fakeStore) RevokedKey(context.Context, bucket.ID) (*policy.APIKey, error) { return nil, nil }
+
 func (s fakeStore) Get(ctx context.Context, id bucket.ID) (transport.Entry, string, error) {
 	return s.Find(ctx, id)
 }

@@ -23,7 +23,7 @@ type Pending struct {
 // waiting for the answer. The set must have such a limit. If it returns nil, it has done nothing.
 func (id *Identifier) identifyKnown(ctx context.Context, set *rules.Set, req *policy.Request) *Pending {
 	g, keys := &id.guesses, set.Policies.APIKeys()
-	if keys.Shadow || !keys.Verifies(req) || req.Refund || req.Ago != 0 ||
+	if keys.Shadow || !keys.Verifies(req) || declaresEnd(req) || req.Ago != 0 ||
 		req.Limit != nil || req.Attributes[keys.Attribute] == "" {
 		return nil
 	}

@@ -5,13 +5,16 @@ import (
 	"sync/atomic"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/settings/apikeys"
 )
 
 // Active holds the current Set. Open breakers are compiled into the Set, so that checks pay nothing
 // for breakers while all are closed. All methods are safe for concurrent use.
 type Active struct {
 	Builder
-	set atomic.Pointer[Set]
+	// RemovedKeys has the API keys that earlier Sets have listed.
+	RemovedKeys apikeys.Removed
+	set         atomic.Pointer[Set]
 
 	mu   sync.Mutex // serializes replacements of set, and guards open
 	open []string   // the policies whose breakers are open
@@ -32,6 +35,9 @@ func (a *Active) Replace(policies *policy.Set, version uint64) (*Set, error) {
 	set.openBreakers(a.open)
 	if previous := a.Load(); previous != nil {
 		set.APIKeys = previous.APIKeys.After(previous.Policies, policies)
+		if a.TimeOfDay != nil {
+			a.RemovedKeys.Record(previous.Policies, policies, a.TimeOfDay())
+		}
 	}
 	a.recordReplaced(a.Load(), set)
 	a.recordFormer(a.Load(), set)

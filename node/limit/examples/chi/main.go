@@ -26,5 +26,8 @@ func routes(limiter *limit.Limiter) http.Handler {
 	r := chi.NewRouter()
 	r.Use(limiter.Handler)
 	r.Get("/", func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("hello\n")) })
+	r.With(limiter.Limit("1/min", limit.ByHeader("X-User"))).Post("/export", export)
 	return r
 }
+
+func export(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusAccepted) }

@@ -24,9 +24,17 @@ func main() {
 
 func routes(limiter *limit.Limiter) http.Handler {
 	e := echo.New()
-	e.Use(echo.WrapMiddleware(limiter.Handler), respondToErrors)
+	e.Use(setPattern, echo.WrapMiddleware(limiter.Handler), respondToErrors)
 	e.GET("/", func(c echo.Context) error { return c.String(http.StatusOK, "hello\n") })
 	return e
+}
+
+// setPattern tells the limiter the route, for policies that count by it.
+func setPattern(next echo.HandlerFunc) echo.HandlerFunc {
+	return func(c echo.Context) error {
+		c.Request().Pattern = c.Path()
+		return next(c)
+	}
 }
 
 // respondToErrors writes the response for a handler's error. Echo would do so only after the limiter has

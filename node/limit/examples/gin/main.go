@@ -24,15 +24,17 @@ func main() {
 
 func routes(limiter *limit.Limiter) http.Handler {
 	r := gin.New()
-	r.Use(limited(limiter))
+	r.Use(limited(limiter.Handler))
 	r.GET("/", func(c *gin.Context) { c.String(http.StatusOK, "hello\n") })
+	r.POST("/export", limited(limiter.Limit("1/min")), func(c *gin.Context) { c.Status(http.StatusAccepted) })
 	return r
 }
 
-// limited adapts the limiter to gin, which continues with the next handler unless it is told to abort.
-func limited(limiter *limit.Limiter) gin.HandlerFunc {
+// limited adapts a middleware to gin, which continues with the next handler unless it is told to abort.
+func limited(middleware func(http.Handler) http.Handler) gin.HandlerFunc {
 	return func(c *gin.Context) {
-		limiter.Handler(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		c.Request.Pattern = c.FullPath() // for policies that count by route
+		middleware(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 			c.Request = r
 			c.Next()
 		})).ServeHTTP(c.Writer, c.Request)

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/node/limit"
 )
 
 func TestLogin(t *testing.T) {
@@ -63,6 +65,26 @@ func TestGuideShowsThisProgram(t *testing.T) {
 		block := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindStringSubmatch(guide)
 		if block == nil || !strings.Contains(read(name), block[1]) {
 			t.Errorf("the guide differs from %s", name)
+		}
+	}
+}
+
+func TestPoliciesShareAFile(t *testing.T) {
+	site, err := limit.New(limit.Config{File: "login.yaml"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer site.Close()
+	logins, err := limit.New(limit.Config{Using: site.Node(), Policy: "account"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	req := limit.Request{Attributes: map[string]string{"user": "ann", "ip": "192.0.2.1", "route": "/login"}}
+	for i := range 7 {
+		other, _ := site.Check(t.Context(), req)
+		attempt, _ := logins.Check(t.Context(), req)
+		if !other.Allowed || attempt.Allowed != (i < 5) {
+			t.Errorf("request %d: the site allows it: %v, and the login: %v", i+1, other.Allowed, attempt.Allowed)
 		}
 	}
 }

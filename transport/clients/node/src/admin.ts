@@ -4,19 +4,23 @@ import type {
   OverrideFields, StoredOverride, Usage, UsageHistory, Warned,
 } from "./admin-types.js";
 import { Cluster, CONNECTION, type ConnectionOptions } from "./cluster.js";
+import { type Answer, type Decision, toDecision } from "./decision.js";
 import { DrosselError } from "./errors.js";
 import { Lanes } from "./lanes.js";
 import { checkNames, wrong } from "./options.js";
-import type { Attributes, Key } from "./request.js";
+import { type Attributes, duration, encode, type Key, type RefundOptions } from "./request.js";
 
 type Id = string | number;
+type CustomerCharge = Pick<RefundOptions, "attributes" | "cost" | "costs" | "requestId">;
 
+const CHARGE = ["attributes", "cost", "costs", "requestId"];
 const API_KEY = ["user", "tenant", "tier", "name", "addresses", "expiresAt"];
 const OVERRIDE = ["limits", "tier", "unlimited", "keepOthers", "expiresAt"];
 
 /**
  * Manages customers, API keys, overrides and credits, and reads usage. There is no fallback: a call
- * that fails rejects with a `DrosselError`. All calls except `createApiKey` are safe to repeat.
+ * that fails rejects with a `DrosselError`. All calls except `createApiKey` and `rotateApiKey` are safe
+ * to repeat, `charge` and `refund` only with a `requestId`.
  */
 export class Admin {
   readonly #cluster: Cluster;
@@ -43,6 +47,23 @@ export class Admin {
     return this.#send("DELETE", pathOf("/v1/customers", id));
   }
 
+  /** Removes a customer's record, API keys, overrides, credits and usage. `stays` lists what may remain elsewhere. */
+  async eraseCustomer(id: Id): Promise<{ apiKeys: number; stays: string[] }> {
+    return this.#send("POST", pathOf("/v1/customers", id, "erase"), {});
+  }
+
+  /** Decides and bills a request of a customer, without their API key. A denial charges nothing, so test `allowed`. */
+  async charge(policy: string, customer: Id, options: CustomerCharge = {}): Promise<Decision> {
+    checkNames(options, CHARGE);
+    return this.#decide("charge", policy, customer, options);
+  }
+
+  /** Returns the cost of a check or a charge to a customer, without their API key. */
+  async refund(policy: string, customer: Id, options: CustomerCharge & Pick<RefundOptions, "agoMs"> = {}): Promise<Decision> {
+    checkNames(options, [...CHARGE, "agoMs"]);
+    return this.#decide("refund", policy, customer, options);
+  }
+
   listCustomers(filters: { prefix?: string } = {}): AsyncGenerator<Customer> {
     return this.#list("/v1/customers", "customers", queryOf(filters, ["prefix"]));
   }
@@ -55,6 +76,12 @@ export class Admin {
   /** Changes the given fields of a key. */
   async updateApiKey(hash: string, fields: ApiKeyFields): Promise<{ key: ApiKey } & Warned> {
     return this.#send("PATCH", apiKeyPath(hash), toApi(fields, API_KEY));
+  }
+
+  /** Replaces a key by a new one with the same settings. The old one works for `graceMs`, by default no longer. */
+  async rotateApiKey(hash: string, options: { graceMs?: number } = {}): Promise<{ secret: string; key: ApiKey } & Warned> {
+    checkNames(options, ["graceMs"]);
+    return this.#send("POST", `${apiKeyPath(hash)}/rotate`, { grace: duration("graceMs", options.graceMs) }, false);
   }
 
   async revokeApiKey(hash: string): Promise<Warned> {
@@ -143,9 +170,18 @@ export class Admin {
     }
   }
 
+  async #decide(action: string, policy: string, customer: Id, options: RefundOptions): Promise<Decision> {
+    const path = pathOf("/v1/customers", customer, action);
+    return toDecision((await this.#exchange("POST", path, encode(policy, options).body, !!options.requestId)) as Answer);
+  }
+
   async #send<T>(method: string, path: string, body?: object, idempotent = true): Promise<T> {
+    return fromApi(await this.#exchange(method, path, body && JSON.stringify(body), idempotent)) as T;
+  }
+
+  #exchange(method: string, path: string, body: string | undefined, idempotent: boolean): Promise<unknown> {
     const call = { method, idempotent, queuedAt: performance.now() };
-    return fromApi(await this.#lanes.run(call, () => this.#cluster.send(path, body && JSON.stringify(body), call))) as T;
+    return this.#lanes.run(call, () => this.#cluster.send(path, body, call));
   }
 }
 

@@ -89,15 +89,19 @@ export class Drossel {
     await this.giveBack(policy, options);
   }
 
-  /** @internal Is `refund` for a middleware, whose options include `http`. */
-  async giveBack(policy: string | undefined, options: RefundOptions): Promise<void> {
-    const { body } = encode(policy, options, { refund: true });
+  /** @internal Is `refund` for a middleware, whose options include `http`. `keepDenials` spares those of other keys. */
+  async giveBack(policy: string | undefined, options: RefundOptions, keepDenials = false): Promise<void> {
+    const { body, subject } = encode(policy, options, { refund: true });
     try {
       await this.#sender.post("/v1/check", body, { idempotent: !!options.requestId, signal: options.signal });
     } catch (error) {
       this.#fallback(error);
     } finally {
-      this.#denials?.clear(performance.now());
+      if (keepDenials) {
+        this.#denials?.forget(subject);
+      } else {
+        this.#denials?.clear(performance.now());
+      }
     }
   }
 

@@ -76,7 +76,8 @@ class Failure {
   constructor(
     readonly message: string,
     readonly maybeApplied: boolean,
-    readonly details: { reason?: string; cause?: unknown } = {},
+    /** `enRoute` means that a connection or a proxy has failed, so that the same URL may work again. */
+    readonly details: { reason?: string; cause?: unknown; enRoute?: boolean } = {},
   ) {}
 }
 
@@ -118,6 +119,7 @@ export class Cluster {
       throw new DrosselError("unavailable", `no answer to ${route}: all nodes failed while the call was pending`);
     }
     const messages: string[] = [];
+    let repeated = false;
     for (let pauses = 0; ; ) {
       call.signal?.throwIfAborted();
       const node = this.#pick(untried);
@@ -132,11 +134,16 @@ export class Cluster {
         await sleep(this.timeoutMs / STEPS, call.signal); // another call may free its connection
         continue;
       }
+      const mayRepeat = !result.maybeApplied || call.idempotent;
+      if (mayRepeat && result.details.enRoute && untried.length === 1 && !repeated) {
+        repeated = true;
+        continue;
+      }
       node.failedAt = performance.now();
       node.skipUntil = node.failedAt + SKIP_MS;
       messages.push(`${node.url}: ${result.message}`);
       untried.splice(untried.indexOf(node), 1);
-      if (untried.length === 0 || (result.maybeApplied && !call.idempotent)) {
+      if (untried.length === 0 || !mayRepeat) {
         const { reason, cause } = result.details;
         throw new DrosselError("unavailable", `no answer to ${route}: ${messages.join("; ")}`, reason, { cause });
       }
@@ -172,11 +179,11 @@ export class Cluster {
       if (cause instanceof DrosselError) {
         throw cause;
       }
-      return new Failure(describe(cause), exchange.maybeSent(), { cause });
+      return new Failure(describe(cause), exchange.maybeSent(), { cause, enRoute: exchange.wasStale?.() });
     }
     node.skipUntil = 0;
     node.answeredAt = performance.now();
-    return decode(node.url, reply);
+    return decode(node.url, reply, message.decides);
   }
 
   /**
@@ -238,7 +245,7 @@ function describe(error: unknown): string {
 }
 
 /** Returns the value of a reply or a Failure. It throws if the call itself is wrong. */
-function decode(url: string, { status, text }: Reply): unknown {
+function decode(url: string, { status, text }: Reply, decides?: boolean): unknown {
   let value: { error?: ApiError } | undefined;
   try {
     value = JSON.parse(text);
@@ -249,6 +256,9 @@ function decode(url: string, { status, text }: Reply): unknown {
     return value;
   }
   const { code, message = `status ${status}`, reason } = value?.error ?? {};
+  if (status === 503 && typeof code !== "string") { // a proxy, such as a sidecar, has reached no node
+    return new Failure(message, !decides, { enRoute: true });
+  }
   const refused = isRefusal({ code, message, reason });
   if (refused || status >= 500 || status === 408 || status === 429) {
     const field = TOO_OLD.exec(message)?.[1];

@@ -5,6 +5,7 @@ import type { Decision } from "./decision.js";
 import { asError } from "./errors.js";
 import { guard } from "./guard.js";
 import type { LimitOptions } from "./limit-options.js";
+import { patternOf } from "./route-pattern.js";
 import { isClosed, onEnd } from "./server-response.js";
 
 export interface FastifyOptions extends LimitOptions<FastifyRequest> {
@@ -22,6 +23,7 @@ export function limit(drossel: Drossel, options: FastifyOptions = {}) {
       method: request.method,
       host: request.hostname,
       path: request.url,
+      pattern: () => patternOf(request),
       ip: request.ip,
       header: (name) => request.headers[name],
       isAbandoned: () => isClosed(reply.raw),

@@ -6,7 +6,7 @@ import { DrosselError } from "./errors.js";
 import { type Derive, type LimitOptions, validate } from "./limit-options.js";
 import { checkTypes } from "./options.js";
 import { attemptEnder, type Ender, reservationEnder } from "./outcome.js";
-import { nextScope, rateName } from "./rate-names.js";
+import { nextScope, noteRequest, rateName } from "./rate-names.js";
 import { amounts, ANY_WAIT_MS, type CheckOptions, encode, type Encoded, type HttpRequest } from "./request.js";
 import type { Held, Reservation } from "./reservation.js";
 import { sleep } from "./sleep.js";
@@ -16,6 +16,8 @@ import { FAILS_OPEN, isProxy, UNTRUSTED_PROXY, warnOnce } from "./warnings.js";
 export interface Incoming extends Omit<HttpRequest, "styles" | "outer"> {
   /** Replaces the middleware's number in the default name of a rate. */
   scope?: string;
+  /** Returns the pattern of the route, if the request has reached one. */
+  pattern?: () => string | undefined;
   /** Returns a request header by its name in lower case. */
   header: (name: string) => unknown;
   /** Reports whether the client has disconnected. */
@@ -50,6 +52,8 @@ interface Charge {
   call: CheckOptions;
   options: Pick<LimitOptions<never>, "inFlight" | "countIf">;
   holdsSlot?: boolean;
+  /** Undoes the charge, because an inner middleware has denied the request. It never rejects. */
+  undo?: () => unknown;
 }
 
 const passages = new WeakMap<object, Passage>();
@@ -80,6 +84,7 @@ export function guard<R extends object>(drossel: Drossel, options: LimitOptions<
   validate(drossel, options);
   const scope = options.rate && !options.policy ? nextScope(drossel, options.rate) : "";
   return async (request: R, incoming: Incoming): Promise<Verdict> => {
+    noteRequest(drossel);
     if (options.skip && (await options.skip(request))) {
       return PASS;
     }
@@ -133,17 +138,28 @@ export function guard<R extends object>(drossel: Drossel, options: LimitOptions<
     const stale = passage.http && Object.keys(passage.http.headers);
     passage.http = http;
     if (!decision.allowed) {
+      if (decision.decidedBy !== "invalid_api_key") { // an outer limit may be there to slow down guessing
+        await Promise.all(passage.charges.splice(0).map((other) => other.undo?.()));
+      }
       return { ...http, stale, denial: decision };
     }
     passage.charges.push(charge);
-    const counts = (status: number) => options.countIf?.(status, request) ?? true;
+    let waived = false;
+    const counts = (status: number) => options.countIf?.(status, request) ?? !waived;
     let ender: Ender | undefined;
     if (held) {
       const isExcused = () => !!passage.excused;
       ender = reservationEnder(held, { ...options, inFlight: charge.holdsSlot, costs: call.costs, counts, isExcused });
-    } else if (options.countIf && !call.checkOnly && !decision.degraded) {
-      const refund = () => drossel.giveBack(policy, { ...call, agoMs: performance.now() - sentAt });
-      ender = attemptEnder(counts, refund, (error) => drossel.report(error));
+      charge.undo = () => (waived = true);
+    } else if (!call.checkOnly && !decision.degraded) {
+      const refund = (keepDenials?: boolean) =>
+        drossel.giveBack(policy, { ...call, agoMs: performance.now() - sentAt }, keepDenials);
+      const report = (error: unknown) => drossel.report(error);
+      if (options.countIf) {
+        ender = attemptEnder(counts, refund, report);
+      } else {
+        charge.undo = () => refund(true).catch(report);
+      }
     }
     return { headers: http.headers, stale, ender };
   };
@@ -204,6 +220,7 @@ async function describe<R>(options: LimitOptions<R>, request: R, incoming: Incom
     checkOnly: Boolean(await derive(options.checkOnly)),
     maxWaitMs: options.maxWaitMs ?? ANY_WAIT_MS,
     http,
+    pattern: hasAttributes ? incoming.pattern?.() : undefined,
     isAbandoned,
   };
   return { policy, call };

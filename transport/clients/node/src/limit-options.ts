@@ -10,7 +10,10 @@ export type Derive<R, T> = (request: R) => T | PromiseLike<T>;
 export interface LimitOptions<R> {
   /** Default: all policies that match `attributes` and the request's `method`, `host`, `route` and `ip`. */
   policy?: string | Derive<R, string | undefined>;
-  /** A limit such as "5/min", which needs no policy. `policy` then names it, and equal names share their counts. */
+  /**
+   * A limit such as "5/min" or "17/3s sliding", which needs no policy. `policy` then names it, and equal
+   * names share their counts.
+   */
   rate?: string;
   /** How many requests `rate` admits at once. Default: its count. */
   burst?: number;

@@ -5,6 +5,7 @@ import { type CanActivate, type ExecutionContext, HttpException, Inject, mixin, 
 import { Drossel } from "./client.js";
 import { guard } from "./guard.js";
 import type { LimitOptions } from "./limit-options.js";
+import { patternOf } from "./route-pattern.js";
 import { isClosed, onEnd } from "./server-response.js";
 
 /** What the requests of Express and Fastify have in common. */
@@ -67,6 +68,7 @@ class LimitGuard<R extends object> implements CanActivate {
       method: request.method,
       host: request.hostname,
       path: request.originalUrl,
+      pattern: () => patternOf(request),
       ip: request.ip,
       scope: `${context.getClass().name}.${context.getHandler().name}`,
       header: (name) => request.headers[name],

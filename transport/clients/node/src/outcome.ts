@@ -8,7 +8,7 @@ export const ORPHAN_MS = 30_000;
 
 /** How an admitted request has ended. */
 export interface Ending {
-  /** Undefined if the handler has thrown or never responded. */
+  /** Undefined if it is unknown, or the handler never responded. */
   status?: number;
   /** The client disconnected before the response started. */
   abandoned?: boolean;

@@ -54,6 +54,8 @@ interface Admission extends Charge {
   http?: HttpRequest;
   /** @internal */
   isAbandoned?: () => boolean;
+  /** @internal The pattern of the route of `http.path`. */
+  pattern?: string;
 }
 
 export interface CheckOptions extends Admission {
@@ -117,7 +119,7 @@ export function encode(policy: string | undefined, options: AnyOptions, extra?: 
     policy,
     key: whole,
     parts,
-    attributes: texts,
+    attributes: options.pattern ? { ...texts, route_pattern: options.pattern } : texts,
     limit: options.limit,
     cost: options.cost === undefined ? undefined : integer("cost", options.cost),
     costs: amounts("costs", options.costs),
@@ -187,7 +189,7 @@ export function amounts(name: string, values: Amounts | undefined): Amounts | un
   );
 }
 
-function duration(name: string, ms: number | undefined, most = 1e12): string | undefined {
+export function duration(name: string, ms: number | undefined, most = 1e12): string | undefined {
   if (ms !== undefined && !(typeof ms === "number" && ms >= 0)) {
     throw wrong(name, ms, "0 or more milliseconds");
   }

@@ -52,9 +52,17 @@ export class FakeDrossel extends Drossel {
     return this.#add(match, { allowed: true, identity, http: { headers: {} } });
   }
 
-  /** Denies the matching requests. A middleware responds with `status`, by default 429. */
+  /**
+   * Denies the matching requests. A middleware responds with `status`, by default 429. 401 stands for an
+   * invalid API key, and 403 for a suspended customer.
+   */
   deny({ retryAfterMs = 1000, status = 429, ...match }: Match & { retryAfterMs?: number; status?: number } = {}): this {
     const http = problem(status, { title: "Denied" }, Math.ceil(retryAfterMs / 1000));
+    if (status === 401 || status === 403) {
+      const headers = { "Content-Type": "application/problem+json", ...(status === 401 && { "WWW-Authenticate": "Bearer" }) };
+      const reason = status === 401 ? "invalid_api_key" : "suspended";
+      return this.#add(match, { allowed: false, never: true, decided_by: reason, http: { ...http, headers } });
+    }
     return this.#add(match, { allowed: false, retry_after: `${retryAfterMs / 1000}s`, http });
   }
 
@@ -79,7 +87,9 @@ export class FakeDrossel extends Drossel {
     if (path === "/v1/begin") {
       return { allowed: true }; // a renewal, which depends on time
     }
-    const { attributes, cost, costs = body.used, http } = body;
+    const { cost, costs = body.used, http } = body;
+    const { route_pattern: pattern, ...own } = body.attributes ?? {};
+    const attributes = body.attributes && (!pattern || Object.keys(own).length > 0) ? own : undefined;
     const target: Match = body.id ? JSON.parse(body.id) : { policy: body.policy, key: body.key ?? body.parts ?? http?.ip };
     const operation = body.refund ? "refund" : path.replace("/v1/", "");
     this.calls.push(JSON.parse(JSON.stringify({ operation, ...target, attributes, cost, costs, rate: body.limit?.rate })));

@@ -15,14 +15,16 @@ export function connector(base: string, common: Record<string, string>, tls?: Tl
     throw new TypeError("drossel: the option tls needs Node.js; configure certificates in your runtime instead");
   }
   return () => ({
-    send({ method, path, body, prefer }) {
+    send({ method, path, body, prefer, decides }) {
       const controller = new AbortController();
       const headers = prefer ? { ...common, Prefer: prefer } : common;
       let maybeSent = true;
       const reply = fetch(base + path, { method, headers, body, redirect: "manual", signal: controller.signal }).then(
         async (response) => ({ status: response.status, text: await response.text() }),
-        (error?: { cause?: { code?: string } }) => {
-          maybeSent = !CONNECT_ERRORS.includes(error?.cause?.code ?? "");
+        (error?: { retryable?: boolean; cause?: { code?: string } }) => {
+          // workerd has one error for a connection that was refused and one that was lost.
+          const mayBeRefused = decides && error?.retryable;
+          maybeSent = !mayBeRefused && !CONNECT_ERRORS.includes(error?.cause?.code ?? "");
           throw error;
         },
       );

@@ -48,7 +48,14 @@ export function connector(base: string, common: Record<string, string>, tls?: Tl
     return {
       send({ method, path, body, prefer, decides }) {
         const headers = prefer ? { ...common, Prefer: prefer } : common;
-        return exchange(request({ agent, hostname, port, method, path: prefix + path, headers }), secure, body, decides);
+        const outgoing = request({ agent, hostname, port, method, path: prefix + path, headers });
+        const sent = exchange(outgoing, secure, body, decides);
+        outgoing.once("error", () => {
+          if (outgoing.reusedSocket) { // whatever has dropped it has probably dropped the older ones too
+            Object.values(agent.freeSockets).flat().forEach((socket) => socket?.destroy());
+          }
+        });
+        return sent;
       },
       close: () => agent.destroy(),
     };
@@ -63,6 +70,7 @@ function resolveTo(address: string): LookupFunction {
 
 function exchange(outgoing: http.ClientRequest, secure: boolean, body?: string, decides?: boolean): Exchange {
   let maybeSent = outgoing.reusedSocket;
+  let stale = false;
   if (!maybeSent) {
     outgoing.once("socket", (socket) => {
       maybeSent = !socket.connecting && !socket.destroyed;
@@ -94,11 +102,12 @@ function exchange(outgoing: http.ClientRequest, secure: boolean, body?: string, 
     outgoing.once("error", ({ code }: NodeJS.ErrnoException) => {
       const wasClosed = (code === "ECONNRESET" || code === "EPIPE") && socket.bytesRead === bytesRead;
       const wasIdle = (writtenAt ?? performance.now()) - previous >= DRAINED_AFTER_MS;
-      maybeSent &&= !(decides && wasClosed && wasIdle);
+      stale = wasClosed && wasIdle;
+      maybeSent &&= !(decides && stale);
     });
   });
   outgoing.end(body);
-  return { reply, abort: (reason) => outgoing.destroy(reason), maybeSent: () => maybeSent };
+  return { reply, abort: (reason) => outgoing.destroy(reason), maybeSent: () => maybeSent, wasStale: () => stale };
 }
 
 /** Without a free file descriptor, getaddrinfo reports that the name does not exist, which looks like an outage. */

@@ -30,6 +30,8 @@ export interface Exchange {
   abort(reason: Error): void;
   /** Reports whether a failed request may have reached the node. */
   maybeSent(): boolean;
+  /** Reports whether it has failed on a connection that was dropped while idle, so that a new one may work. */
+  wasStale?(): boolean;
 }
 
 /** The connections to one node. package.json selects the implementation for the runtime. */

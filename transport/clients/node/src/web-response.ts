@@ -27,7 +27,10 @@ export async function respond(
   try {
     response = await (denial && onDeny ? onDeny(denial) : next());
   } catch (error) {
-    await ender?.end({ abandoned: request.signal.aborted });
+    // The server responds with 500. Frameworks also throw for redirects and denials, which must stay counted.
+    const isCrash = error instanceof Error && !("digest" in error || "status" in error || "statusCode" in error);
+    const abandoned = request.signal.aborted;
+    await ender?.end(isCrash && !abandoned ? { status: 500, broken: true, abandoned } : { abandoned });
     throw error;
   }
   // A WebSocket upgrade or Response.error() cannot be copied.

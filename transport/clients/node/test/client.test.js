@@ -225,3 +225,21 @@ test("logs an outage sparsely by default", async (t) => {
   }
   assert.equal(warn.mock.callCount(), 4);
 });
+
+for (const [name, fail] of Object.entries({
+  "a proxy's 503": (response) => void response.writeHead(503).end("upstream connect error"),
+  "a dropped idle connection": (response) => void response.socket.resetAndDestroy(),
+})) {
+  test(`a check, but no refund, is repeated at the only URL after ${name}`, async (t) => {
+    const answers = [allow, fail, () => ({ allowed: false }), fail, allow];
+    const node = await mockNode(t, (_, response) => answers.shift()(response));
+    const now = performance.now.bind(performance);
+    t.mock.method(performance, "now", () => now() + 1000 * node.calls.length); // each connection has been idle
+    const errors = [];
+    const drossel = new Drossel({ urls: node.url, timeoutMs: 30_000, onError: (error) => errors.push(error) });
+    assert.equal((await drossel.check("api", { key: "ann" })).allowed, true);
+    assert.equal((await drossel.check("api", { key: "ann" })).allowed, false);
+    await drossel.refund("api", { key: "ann" });
+    assert.deepEqual([answers.length, errors.length], [1, 1]);
+  });
+}

@@ -52,3 +52,11 @@ test("rejects a rate that would not apply as written", () => {
     assert.throws(() => limitHono(new FakeDrossel(), options), /^TypeError: drossel: /, JSON.stringify(options));
   }
 });
+
+test("the fake rejects a key or a customer", async () => {
+  for (const [status, reason] of [[401, "invalid_api_key"], [403, "suspended"]]) {
+    const drossel = new FakeDrossel().deny({ status });
+    assert.equal((await new Hono().use(limitHono(drossel)).request("/")).status, status);
+    assert.equal((await drossel.check("api")).decidedBy, reason);
+  }
+});

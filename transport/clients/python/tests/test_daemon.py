@@ -181,3 +181,23 @@ def test_credits(admin, client, name):
 def test_admin_rejects_bad_calls(refusing_url, call):
     with pytest.raises((TypeError, ValueError), match="drossel: "):
         call(Admin(refusing_url))
+
+
+def test_a_backend_acts_for_a_customer(admin, name):
+    old = admin.create_api_key(tenant=name, name="CI").key
+    new = admin.rotate_api_key(old.hash, grace=3600).key
+    listed = {key.hash: (key.name, bool(key.expires_at)) for key in admin.list_api_keys(tenant=name).items}
+    assert listed == {old.hash: ("CI", True), new.hash: ("CI", False)}
+    assert [admin.charge("api", name, cost=4, request_id="job").remaining for _ in range(2)] == [6, 6]
+    assert not admin.charge("api", name, cost=7)
+    assert admin.refund("api", name, cost=3).remaining == 9
+    assert admin.erase_customer(name)
+    assert not admin.list_api_keys(tenant=name).items
+    assert admin.usage("api", name).limits[0].used == 0
+
+
+def test_none_selects_nobody(admin):
+    with pytest.raises(ValueError, match="tenant is empty"):
+        admin.list_api_keys(tenant=None)
+    with pytest.raises(ValueError, match="subject is empty"):
+        admin.usage_history("metered", subject=None)

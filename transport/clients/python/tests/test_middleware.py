@@ -12,6 +12,7 @@ from flask import Flask, Response, request
 from starlette.responses import PlainTextResponse
 
 from drossel import AsyncDrossel, Drossel, asgi, wsgi
+from drossel.testing import fake
 
 DENIED = {
     "allowed": False,
@@ -115,7 +116,7 @@ def test_an_inner_denial_is_no_failure_of_the_backend(get, node):
     assert response.status_code == 429
     assert "X-RateLimit-Remaining" not in response.headers
     assert [path for path, _ in node.calls] == ["/v1/reserve", "/v1/check", "/v1/settle"]
-    assert node.sent("/v1/settle") == [{"id": "r1"}]
+    assert node.sent("/v1/settle") == [{"id": "r1", "used": {"requests": 0}}]
 
 
 @pytest.mark.parametrize(
@@ -216,14 +217,14 @@ def test_wsgi_counts_a_response_that_fails_or_is_closed_before_it_starts(node, c
         start_response("200 OK", [])
         yield 1 / 0
 
-    limited = wsgi.Limit(app, client, count_if=lambda _: False)
+    limited = wsgi.Limit(app, client, count_if=lambda status: status == 500)
     with pytest.raises(ZeroDivisionError):
         next(limited({"REQUEST_METHOD": "GET"}, lambda *_: None))
     limited({"REQUEST_METHOD": "GET"}, None).close()
     assert node.sent("/v1/settle") == [{"id": "r1", "failed": True}, {"id": "r1", "abandoned": True}]
 
 
-def test_a_dropped_response_stops_renewing(node, client):
+def test_a_dropped_response_frees_its_slot(node, client):
     node.answers["/v1/reserve"] = {**RESERVED, "life": "0.03s"}
     before = set(threading.enumerate())
     body = wsgi.Limit(lambda *_: [], client, in_flight=True)({"REQUEST_METHOD": "GET"}, None)
@@ -231,6 +232,7 @@ def test_a_dropped_response_stops_renewing(node, client):
     threads = [thread for thread in set(threading.enumerate()) - before if thread.name == "drossel"]
     del body
     gc.collect()
+    assert node.seen["/v1/settle"].wait(PATIENCE)
     for thread in threads:
         thread.join(PATIENCE)
     assert threads
@@ -308,3 +310,30 @@ def test_asgi_websockets_and_lifespan(node):
     assert call(policy="5")[0]["headers"] == [(b"x-ratelimit-remaining", b"5")]
     assert node.sent("/v1/begin") == [{"id": "r1", "established": True}]
     assert node.sent("/v1/settle") == [{"id": "r1"}]
+
+
+@pytest.mark.parametrize(("status", "reason"), [(401, "invalid_api_key"), (403, "suspended")])
+def test_the_double_rejects_a_key_or_a_customer(client, status, reason):
+    app = httpx.Client(transport=httpx.WSGITransport(wsgi.Limit(Response("ok"), client)))
+    with fake(client) as limiter:
+        limiter.deny(status=status)
+        assert app.get("http://app/").status_code == status
+        assert client.check("api").decided_by == reason
+
+
+def test_a_django_view_refunds_the_asgi_middleware_around_it(node, client):
+    apps.set_up_django()
+    from django.core.handlers.asgi import ASGIRequest
+
+    from drossel.django import limit
+
+    view = limit(client, policy="deny")(lambda _: django_response(200))
+
+    async def django(scope, receive, send):
+        response = await asyncio.to_thread(view, ASGIRequest(scope, None))
+        await PlainTextResponse("", response.status_code)(scope, receive, send)
+
+    node.answers["/v1/check"] = by_policy
+    app = asgi.Limit(django, AsyncDrossel(node.url, timeout=PATIENCE), policy="5")
+    assert asyncio.run(httpx.AsyncClient(transport=httpx.ASGITransport(app)).get("http://app/")).status_code == 429
+    assert [body["policy"] for body in node.sent("/v1/check") if body.get("refund")] == ["5"]

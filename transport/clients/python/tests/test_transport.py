@@ -4,6 +4,7 @@ import asyncio
 import errno
 import os
 import socket
+import ssl
 import subprocess
 import sys
 import threading
@@ -224,3 +225,31 @@ def test_tls_works_if_gevent_patches_later(new_node, certificate):
     env = {**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)}
     subprocess.run([sys.executable, "-c", PRELOADED, node.url, cert], env=env, timeout=PATIENCE, check=True)
     assert node.sent("/v1/check_batch"), "the greenlets ran concurrently"
+
+
+@pytest.mark.parametrize("failure", [DROP, (503, "upstream connect error")])
+def test_a_check_but_no_refund_is_repeated_after_a_failure_on_the_way(new_client, node, monkeypatch, failure):
+    monkeypatch.setattr("drossel._connection.STALE_AFTER", 0)
+    answers, errors = [ALLOWED, failure, {"allowed": False}, failure, ALLOWED], []
+    node.answers["/v1/check"] = lambda _: answers.pop(0)
+    client = new_client(node.url, on_error=errors.append)
+    assert [client.check("api", key="ann").allowed for _ in range(2)] == [True, False]
+    client.refund("api", key="ann")
+    assert (len(answers), len(errors)) == (1, 1)
+
+
+def test_a_body_may_end_with_tls(new_client, certificate):
+    cert, context = certificate
+
+    def serve(listener):
+        with context.wrap_socket(listener.accept()[0], server_side=True) as connection:
+            connection.recv(65536)
+            connection.sendall(b'HTTP/1.0 200 OK\r\n\r\n{"allowed":false}')
+            connection.unwrap()  # waits for the client
+
+    with socket.create_server(("127.0.0.1", 0)) as listener, ThreadPoolExecutor() as pool:
+        pool.submit(serve, listener)
+        client = new_client(
+            f"https://127.0.0.1:{listener.getsockname()[1]}", tls=ssl.create_default_context(cafile=cert)
+        )
+        assert not client.check("api", key="ann").allowed

@@ -101,3 +101,15 @@ test("a top-up counts once", async () => {
   await assert.rejects(add(21), { name: "DrosselError" });
   assert.equal((await admin.usage("prepaid", ["acme", "eu"])).limits[0].credits.balance, "22");
 });
+
+test("a backend acts for a customer", async () => {
+  const { key: old } = await admin.createApiKey({ tenant: "initech", name: "CI" });
+  const { key } = await admin.rotateApiKey(old.hash);
+  assert.deepEqual((await all(admin.listApiKeys({ tenant: "initech" }))).map(({ hash, name }) => [hash, name]), [[key.hash, "CI"]]);
+  await admin.rotateApiKey(key.hash, { graceMs: 3_600_000 });
+  assert.equal((await admin.charge("plan", "initech", { cost: 2 })).allowed, true);
+  assert.equal((await admin.charge("plan", "initech")).allowed, false);
+  assert.equal((await admin.refund("plan", "initech")).remaining, 1);
+  assert.equal((await admin.eraseCustomer("initech")).apiKeys, 2);
+  await assert.rejects(admin.eraseCustomer(undefined), TypeError);
+});

@@ -48,7 +48,7 @@ class Batcher:
 
     async def check(self, call: Call) -> Json | None:
         """Returns the decision, or None if the check was not applied and must be sent alone."""
-        request = Request("/v1/check_batch", idempotent=call.has_request_id, headers=call.headers)
+        request = Request("/v1/check_batch", idempotent=call.has_request_id, headers=call.headers, decides=True)
         with self._lock:
             batch = self._open.get(request)
             if batch is None or len(batch.checks) >= MAX_CHECKS:

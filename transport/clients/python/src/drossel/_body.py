@@ -1,6 +1,9 @@
 """Follows the body of a streamed response, for WSGI and Django."""
 
+import _thread
+import weakref
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from typing import Self
 
 from ._outcome import Admission
@@ -15,6 +18,8 @@ class Body:
         self._iterator: Iterator[bytes] | None = None
         self._admission = admission
         self._on_chunk = on_chunk
+        self._finalizer = weakref.finalize(self, _end_dropped, admission)
+        self._finalizer.atexit = False  # type: ignore[misc]
 
     def __iter__(self) -> Self:
         return self
@@ -26,10 +31,10 @@ class Body:
             chunk = next(self._iterator, None)
             self._on_chunk()  # an empty body also starts the response
         except BaseException as error:
-            run(self._admission.end(error))
+            self._end(error)
             raise
         if chunk is None:
-            run(self._admission.end())
+            self._end()
             raise StopIteration
         return chunk
 
@@ -38,4 +43,14 @@ class Body:
             if close := getattr(self._chunks, "close", None):
                 close()
         finally:
-            run(self._admission.end())
+            self._end()
+
+    def _end(self, error: BaseException | None = None) -> None:
+        self._finalizer.detach()
+        run(self._admission.end(error))
+
+
+def _end_dropped(admission: Admission) -> None:
+    """Ends the admission of a body that was never closed. A finalizer must take no lock, as `threading` would."""
+    with suppress(RuntimeError):  # without a thread, the reservation expires
+        _thread.start_new_thread(lambda: run(admission.end()), ())

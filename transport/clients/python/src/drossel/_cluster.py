@@ -49,6 +49,7 @@ class Request(NamedTuple):
     is_abandoned: IsAbandoned = None  # is polled, and ends the request with the code "cancelled"
     method: str = "POST"
     headers: str = ""
+    decides: bool = False  # it asks for a decision, so applying it twice can only admit less
 
     def check_abandoned(self) -> None:
         if self.is_abandoned and self.is_abandoned():
@@ -63,6 +64,7 @@ class _Failure:
     maybe_applied: bool
     reason: str | None = None
     cause: OSError | None = None
+    en_route: bool = False  # a connection or a proxy has failed, so the same address may work again
 
     def is_local(self) -> bool:
         return self.cause is not None and self.cause.errno in _EXHAUSTED
@@ -134,6 +136,7 @@ class Cluster:
 
     async def _try_nodes(self, request: Request, failures: dict[Node, _Failure]) -> Json | None:
         """Tries the nodes that are not in `failures`, and adds those that fail."""
+        repeated = False
         while untried := [node for node in self._nodes() if node not in failures]:
             started = time.monotonic()
             node = self._pick(untried, started)
@@ -147,13 +150,17 @@ class Cluster:
                 continue
             if not isinstance(result, _Failure):
                 return result
+            may_repeat = not result.maybe_applied or request.idempotent or (result.en_route and request.decides)
+            if may_repeat and result.en_route and len(untried) == 1 and not repeated:
+                repeated = True
+                continue
             failures[node] = result
             if not result.is_local():
                 node.skip_until = time.monotonic() + SKIP
                 if node.answered_at < started:
                     node.silent_at = time.monotonic()
                     node.hangs = isinstance(result.cause, TimeoutError)
-            if result.maybe_applied and not request.idempotent:
+            if not may_repeat:
                 raise _unavailable(request, failures)
         return None
 
@@ -195,7 +202,11 @@ class Cluster:
             response = await connection.exchange(message, timer)
             kept = response.keep_alive and pool.put(node, connection)
         except OSError as error:
-            return _Failure(str(error), connection is not None and connection.maybe_read, cause=error)
+            if connection is None:
+                return _Failure(str(error), False, cause=error)
+            # Whatever has dropped this connection has probably dropped the older ones too.
+            pool.prune([other for other in self._nodes() if other is not node])
+            return _Failure(str(error), connection.maybe_read, cause=error, en_route=connection.was_stale)
         finally:
             if connection and not kept:
                 connection.close()
@@ -305,6 +316,8 @@ def _decode(node: Node, response: Response) -> Json | _Failure:
     message = str(error.get("message", f"status {status}"))
     if too_old := _TOO_OLD.search(message):
         return _Failure(f'this version of Drossel lacks the field "{too_old[1]}": upgrade the node', False)
+    if status == 503 and not isinstance(error.get("code"), str):  # a proxy, such as a sidecar, has reached no node
+        return _Failure(message, True, en_route=True)
     refused = is_refusal(error)
     if refused or status >= 500 or status in (408, 429):
         return _Failure(message, not refused, error.get("reason"))

@@ -18,6 +18,9 @@ from ._runtime import READ_SIZE, Runtime, Timer
 # raced with that could not be repeated.
 MAX_IDLE_TIME = 50.0
 
+# A connection that closes after this much idle time was dropped by a stopping node, a proxy or a firewall.
+STALE_AFTER = 0.4
+
 
 class Address(NamedTuple):
     family: int
@@ -68,6 +71,7 @@ class _Tls:
     def __init__(self, context: ssl.SSLContext, host: str) -> None:
         self.incoming = ssl.MemoryBIO()
         self.outgoing = ssl.MemoryBIO()
+        self.closed = False  # by the peer, which may keep the TCP connection open
         self._state = context.wrap_bio(self.incoming, self.outgoing, server_hostname=host)
 
     def handshake(self) -> bool:
@@ -87,7 +91,9 @@ class _Tls:
         self.incoming.write(data)
         plain = b""
         with suppress(ssl.SSLWantReadError):
-            while self.incoming.pending and (record := self._state.read(READ_SIZE)):
+            while self.incoming.pending and not self.closed:
+                record = self._state.read(READ_SIZE)
+                self.closed = not record
                 plain += record
         return plain
 
@@ -98,6 +104,8 @@ class Connection:
     def __init__(self, runtime: Runtime, sock: socket.socket) -> None:
         self.maybe_read = False
         """Whether the node may have read the latest request."""
+        self.was_stale = False
+        """Whether the latest request has failed because the connection was dropped while it was idle."""
         self._runtime = runtime
         self._socket = sock
         self._tls: _Tls | None = None
@@ -117,12 +125,23 @@ class Connection:
             self._tls.incoming.write(data)
 
     async def exchange(self, request: bytes, timer: Timer) -> Response:
+        received_at = self._received_at
+        was_idle = received_at > 0 and time.monotonic() - received_at >= STALE_AFTER
+        response = Response()
+        try:
+            await self._exchange(request, response, timer)
+        except ConnectionError:
+            self.was_stale = was_idle and not response.status
+            raise
+        response.keep_alive &= not (self._tls and self._tls.closed)
+        return response
+
+    async def _exchange(self, request: bytes, response: Response, timer: Timer) -> None:
         self.maybe_read = True
         try:
             await self._runtime.send(self._socket, self._tls.encrypt(request) if self._tls else request, timer)
         except (BrokenPipeError, ConnectionResetError):
             self.maybe_read = False  # there may still be a response, which rejects an oversized request
-        response = Response()
         while not response.complete:
             if data := await self._receive(timer):
                 response.feed(self._tls.decrypt(data) if self._tls else data)
@@ -130,7 +149,6 @@ class Connection:
                 break
             else:
                 raise ConnectionError("the connection was closed before the response")
-        return response
 
     def is_reusable(self) -> bool:
         """Reports whether an idle connection is recent, and has not been closed by the node."""
@@ -150,6 +168,8 @@ class Connection:
     __del__ = close  # a client need not be closed
 
     async def _receive(self, timer: Timer) -> bytes:
+        if self._tls and self._tls.closed:
+            return b""
         try:
             data = await self._runtime.receive(self._socket, timer)
         except ConnectionResetError:

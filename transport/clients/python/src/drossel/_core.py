@@ -62,14 +62,20 @@ class Core:
         await self.runtime.sleep(decision.wait)
         return replace(decision, wait=0.0, waited=decision.waited + decision.wait)
 
-    async def refund(self, policy: str | None, options: Mapping[str, object], **extra: object) -> None:
-        call = encode(policy, options, RefundOptions, refund=True, **extra)
+    async def refund(self, policy: str | None, options: Mapping[str, object]) -> None:
+        await self.give_back(encode(policy, options, RefundOptions, refund=True))
+
+    async def give_back(self, call: Call, keep_denials: bool = False) -> None:
+        """Sends a refund. `keep_denials` spares the remembered denials of other keys."""
         try:
             await self.transport.update(Request("/v1/check", call.body, idempotent=call.has_request_id))
         except DrosselError as error:
             self.fallback(error)
         finally:
-            self.denials.clear(time.monotonic())
+            if keep_denials:
+                self.denials.forget(call.subject)
+            else:
+                self.denials.clear(time.monotonic())
 
     async def reset(self, policy: str, options: Mapping[str, object]) -> None:
         call = encode(policy, options, ResetOptions)

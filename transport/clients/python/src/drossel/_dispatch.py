@@ -60,7 +60,9 @@ class Dispatcher:
                     return decision
             # A middleware's max_wait stands for the policy's, which is unknown here and usually far shorter.
             timeout = max(QUEUE_TIMEOUTS * self._cluster.timeout, 0 if call.has_http else call.max_wait)
-            request = Request(path, call.body, call.has_request_id, call.max_wait, is_abandoned, headers=call.headers)
+            request = Request(
+                path, call.body, call.has_request_id, call.max_wait, is_abandoned, headers=call.headers, decides=True
+            )
             return await self._send(request, slots, call.subject, timeout)
         finally:
             queues.pending.discard(marker)

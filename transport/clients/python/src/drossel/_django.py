@@ -1,11 +1,14 @@
 """What the decorator for Django and the throttle for Django REST framework share."""
 
 import asyncio
-from collections.abc import AsyncIterator
+from collections import Counter
+from collections.abc import AsyncIterator, Iterator
+from functools import lru_cache
 from typing import Any
 from urllib.parse import quote
 
 from django.http import HttpResponse
+from django.urls import get_resolver
 
 from ._body import Body
 from ._guard import Guard, passage_of
@@ -24,12 +27,40 @@ def decide(guard: Guard, request: Any, ip: str | None, view: Any) -> tuple[Any, 
         ip=ip or "",
         header=lambda name: request.headers.get(name, ""),
         root=request.path.removesuffix(request.path_info),
-        view=match.view_name if match else getattr(view, "__qualname__", "view"),
+        view=_view_name(request) if match else getattr(view, "__qualname__", "view"),
+        pattern="/" + match.route.removeprefix("^").removesuffix("$") if match else "",
     )
-    refusal, custom, admission = run(guard.decide(request, passage_of(request.META), incoming))
+    passage = passage_of(request.META, getattr(request, "scope", None))
+    refusal, custom, admission = run(guard.decide(request, passage, incoming))
     if refusal and custom is None:
         custom = HttpResponse(refusal.body, status=refusal.status, headers=refusal.headers)
     return custom, admission
+
+
+def _view_name(request: Any) -> str:
+    """Returns the name of the request's view, with its route if other views have that name too."""
+    match = request.resolver_match
+    name: str = match.view_name
+    if _count_views(get_resolver(getattr(request, "urlconf", None)))[name] > 1:
+        return f"{name} /{match.route}"
+    return name
+
+
+@lru_cache(maxsize=16)
+def _count_views(resolver: Any) -> Counter[str]:
+    """Counts by name. One view with several patterns in one list, as for format suffixes, counts once."""
+    return Counter(name for name, _ in set(_views(resolver, "", ())))
+
+
+def _views(resolver: Any, namespace: str, includes: tuple[int, ...]) -> Iterator[tuple[str, tuple[int, ...]]]:
+    for entry in resolver.url_patterns:
+        if hasattr(entry, "url_patterns"):
+            inner = f"{namespace}{entry.namespace}:" if entry.namespace else namespace
+            yield from _views(entry, inner, (*includes, id(entry)))
+        else:
+            view = getattr(entry.callback, "view_class", entry.callback)
+            name = entry.name or f"{view.__module__}.{getattr(view, '__name__', type(view).__name__)}"
+            yield namespace + name, (*includes, id(entry.callback))
 
 
 def follow(request: Any, response: Any, admission: Admission | None) -> Any:

@@ -1,10 +1,13 @@
 """The part of the middleware that all frameworks share."""
 
+import asyncio
 import hashlib
 import inspect
+import threading
 import time
-from collections.abc import Callable, Mapping, MutableMapping
+from collections.abc import Awaitable, Callable, Mapping, MutableMapping
 from dataclasses import dataclass, field, replace
+from functools import partial
 from typing import Any, NamedTuple
 
 from ._async import AsyncDrossel, AsyncReservation
@@ -21,6 +24,7 @@ from ._request import (
     CheckOptions,
     HttpRequest,
     InlineLimit,
+    RefundOptions,
     encode,
     present,
 )
@@ -57,6 +61,15 @@ class Passage:
     http: HttpResponse = field(default_factory=HttpResponse)  # a node's latest, which covers outer middlewares too
     charges: list[_Charge] = field(default_factory=list)
     excused: bool = False  # a middleware has ended the request, which is not a failure of the backend
+    refunds: list[Callable[[], Awaitable[None]]] = field(default_factory=list)  # of the checks so far
+    waived: bool = False  # the reservations cost nothing
+
+    async def undo(self) -> None:
+        """Refunds the outer middlewares, because an inner one has denied the request."""
+        self.waived = True
+        self.charges.clear()
+        while self.refunds:
+            await self.refunds.pop()()
 
     def note(self, decision: Decision) -> None:
         """Records a decision. The identity that an outer middleware has verified stays."""
@@ -71,8 +84,10 @@ class Passage:
         return [(name, value) for name, value in self.http.headers.items() if name.lower() not in skipped]
 
 
-def passage_of(store: MutableMapping[str, Any]) -> Passage:
-    passage: Passage = store.setdefault(_PASSAGE, Passage())
+def passage_of(store: MutableMapping[str, Any], scope: Mapping[str, Any] | None = None) -> Passage:
+    """Returns the passage in a scope or an environ. An environ continues that of the ASGI `scope` it comes from."""
+    scope = scope or store.get("asgi.scope") or {}
+    passage: Passage = store.setdefault(_PASSAGE, scope.get(_PASSAGE) or Passage())
     return passage
 
 
@@ -127,7 +142,9 @@ class Guard:
         if self._limit and not policy:
             policy = _namespace(incoming.view or self._limit["rate"])
         fields = await self._describe(request, policy, incoming, passage.http.admission)
-        call, costs = encode(policy, fields, CheckOptions), fields["costs"] or {}
+        pattern = incoming.pattern if "path" in (fields["http"] or {}) else ""
+        encode_call = partial(encode, policy, fields, CheckOptions, pattern)
+        call, costs = encode_call(), fields["costs"] or {}
         bucket = (core, call.subject, self._limit, None if policy else (incoming.method, incoming.host, incoming.path))
         charge = _Charge(bucket, (fields["cost"] or 1, costs), bool(fields["check_only"]), options)
         outer = [other for other in passage.charges if other.bucket == bucket]
@@ -139,7 +156,7 @@ class Guard:
 
         sent_at = time.monotonic()
         try:
-            decision, hold = await self._ask(policy, fields, call, can_reserve, gone)
+            decision, hold = await self._ask(encode_call, call, can_reserve, gone)
         except DrosselError as error:
             refusal = self._rejection(error)
             if refusal is _BAD_REQUEST and self._excuses_missing_key(incoming):
@@ -156,6 +173,8 @@ class Guard:
             return Verdict(UNAVAILABLE)
         passage.http = decision.http or HttpResponse(status=429)
         if not decision.allowed:
+            if decision.decided_by != "invalid_api_key":  # an outer limit may be there to slow down guessing
+                await passage.undo()
             return Verdict(passage.http, await self._call(options.get("on_deny"), request, decision))
         if not await self._delay(decision.wait, hold, gone):
             return Verdict(_GONE)
@@ -163,17 +182,21 @@ class Guard:
         passage.charges.append(charge._replace(has_slot=in_flight))
 
         def counts(status: int) -> bool:
-            return self._count_if(status, request)
+            return self._count_if(status, request) if is_attempt else not passage.waived
 
         if hold:
             rules = Rules(in_flight, costs, counts, options.get("failed"), lambda: passage.excused)
             return Verdict(admission=Reserved(hold, rules))
-        if is_attempt and not decision.degraded:
-            return Verdict(admission=Attempt(counts, lambda: self._refund(policy, fields, sent_at)))
+        if decision.degraded or charge.check_only:
+            return Verdict()
+        refund = partial(self._refund, policy, fields, pattern, sent_at)
+        if is_attempt:
+            return Verdict(admission=Attempt(counts, refund))
+        passage.refunds.append(self._from_any_caller(partial(refund, keep_denials=True)))
         return Verdict()
 
     async def _ask(
-        self, policy: str | None, fields: CheckOptions, check: Call, can_reserve: bool, gone: IsAbandoned
+        self, encode_call: Callable[..., Call], check: Call, can_reserve: bool, gone: IsAbandoned
     ) -> tuple[Decision, Hold | None]:
         """Makes a reservation if the options or the policies need one, and otherwise a check."""
         in_flight = self._options.get("in_flight")
@@ -182,7 +205,7 @@ class Guard:
             decision = await self._core.check(check._replace(can_reserve=can_reserve and in_flight is None), gone)
             if not (decision.http and decision.http.needs_reservation):
                 return decision, None
-        call = encode(policy, fields, CheckOptions, begin=True, attempt=is_attempt or None)
+        call = encode_call(begin=True, attempt=is_attempt or None)
         hold = await self._core.reserve(call, gone)
         return self._reservation(hold), hold
 
@@ -202,12 +225,30 @@ class Guard:
                 await hold.release(None, abandoned=True)
         return admitted
 
-    async def _refund(self, policy: str | None, fields: CheckOptions, sent_at: float) -> None:
+    async def _refund(
+        self, policy: str | None, fields: CheckOptions, pattern: str, sent_at: float, keep_denials: bool = False
+    ) -> None:
         same = {name: fields.get(name) for name in ("key", "attributes", "limit", "cost", "costs")}
+        ago = time.monotonic() - sent_at
+        call = encode(policy, same, RefundOptions, pattern, refund=True, ago=ago, http=fields["http"])
         try:
-            await self._core.refund(policy, same, ago=time.monotonic() - sent_at, http=fields["http"])
+            await self._core.give_back(call, keep_denials)
         except DrosselError as error:
             self._core.report(error)
+
+    def _from_any_caller(self, refund: "partial[Any]") -> Callable[[], Awaitable[None]]:
+        """Lets a blocking view, which runs in a thread below an ASGI middleware, call that middleware's client."""
+        if not self._is_async:
+            return refund
+        loop, thread = asyncio.get_running_loop(), threading.get_ident()
+
+        async def call() -> None:
+            if threading.get_ident() == thread:
+                await refund()
+            else:
+                asyncio.run_coroutine_threadsafe(refund(), loop).result()
+
+        return call
 
     def _rejection(self, error: DrosselError) -> HttpResponse:
         """Responds to a call that a node has rejected. It must not fail open, or a typo would disable the limit."""

@@ -20,8 +20,8 @@ class Options(TypedDict, total=False):
     policy: str | Derive[str | None] | None
     """Default: all policies that match `attributes` and the request's `method`, `host`, `route` and `ip`."""
     rate: str | None
-    """A limit such as "5/min", which needs no policy file. `policy` then only names the count, which all limits
-    of that name and rate share. By default each route has its own, and all middlewares share one."""
+    """A limit such as "5/min" or "17/3s sliding", which needs no policy file. `policy` then only names the count,
+    which all limits of that name and rate share. By default each route has its own, and all middlewares share one."""
     burst: int | None
     """How many requests `rate` admits at once. Default: its count."""
     authenticate: bool | None
@@ -46,8 +46,8 @@ class Options(TypedDict, total=False):
     Setting it saves the round trip that finds that out."""
     count_if: Callable[[int], bool] | Callable[[int, Any], bool] | None
     """Selects the statuses that count, such as those of failed logins. A request holds its cost until its
-    status is known, so parallel attempts cannot get past the limit. One without a response counts.
-    A function that requires a second argument also gets the request."""
+    status is known, so parallel attempts cannot get past the limit. An unhandled exception is status 500, and
+    a request whose client leaves first counts. A function that requires a second argument also gets the request."""
     failed: Callable[[int], bool] | None
     """Selects the statuses that are failures for `protect`. Default: 429, and 5xx except 501 and 505."""
     max_wait: float | None

@@ -50,6 +50,8 @@ class Reserved:
             if self._status is not None:
                 counts = self._rules.counts(self._status)
                 flags = {"failed": flags["failed"] or (self._rules.failed or _is_failure)(self._status)}
+            elif isinstance(error, Exception):
+                counts = self._rules.counts(_status_of(error))
             elif error is None:
                 flags = {"abandoned": True}
         finally:  # the reservation also ends if those functions raise
@@ -65,6 +67,13 @@ class Reserved:
         if self._rules.in_flight:  # protect learns nothing from a cancellation
             return dict.fromkeys([*units, "requests"], 0)
         return None
+
+
+def _status_of(error: Exception) -> int:
+    """Returns the status that a framework sends for an exception."""
+    is_werkzeug = hasattr(error, "get_response")
+    status = getattr(error, "code" if is_werkzeug else "status_code", None)
+    return status if isinstance(status, int) else 500
 
 
 def _is_failure(status: int) -> bool:
@@ -85,4 +94,6 @@ class Attempt:
             await self._refund()
 
     async def end(self, error: BaseException | None = None) -> None:
+        if isinstance(error, Exception):
+            await self.start(_status_of(error), "")
         self._ended = True

@@ -124,8 +124,8 @@ def check_type(name: str, value: object, kind: type) -> None:
         raise TypeError(f"drossel: {name} has the type {type(value).__name__}, want a {kind.__name__}")
 
 
-def encode(policy: str | None, options: Mapping[str, Any], kind: type, **extra: object) -> Call:
-    """Encodes a call whose options are those of the TypedDict `kind`."""
+def encode(policy: str | None, options: Mapping[str, Any], kind: type, pattern: str = "", /, **extra: object) -> Call:
+    """Encodes a call whose options are those of the TypedDict `kind`. `pattern` is that of the route of `http`."""
     check_names(options, kind.__annotations__)
     check_type("policy", policy, str)
     check_type("attributes", options.get("attributes"), Mapping)
@@ -144,6 +144,8 @@ def encode(policy: str | None, options: Mapping[str, Any], kind: type, **extra: 
     for name in fields.keys() & {"max_wait", "life", "ago"}:
         fields[name] = f"{math.ceil(seconds(name, fields[name]) * 1000)}ms"
     target = [fields.get(name) for name in ("policy", "key", "parts", "attributes")]
+    if pattern:
+        fields["attributes"] = {**fields.get("attributes", {}), "route_pattern": pattern}
     return Call(
         subject=_to_json([target, key == "" and fields.get("http", {}).get("ip")]),
         body=dumps(fields),

@@ -20,6 +20,7 @@ from uuid import UUID
 
 from ._cluster import Cluster, Request
 from ._core import DEFAULT_URL
+from ._decision import Decision, to_decision
 from ._errors import DrosselError, logger
 from ._records import (
     ApiKey,
@@ -37,7 +38,20 @@ from ._records import (
     load,
     load_page,
 )
-from ._request import Attributes, Json, Key, attribute_texts, check_names, dumps, key_fields, key_part, present
+from ._request import (
+    Amounts,
+    Attributes,
+    Json,
+    Key,
+    attribute_texts,
+    check_names,
+    dumps,
+    encode,
+    key_fields,
+    key_part,
+    present,
+    seconds,
+)
 from ._runtime import Local, Runtime, Tasks, Threads, run
 from ._slots import Slots
 
@@ -65,6 +79,9 @@ T = TypeVar("T")
 _DEFAULT_TIMEOUT = 30.0
 _MAX_CONNECTIONS = 16
 
+_ALL: Any = object()
+"""The default of a filter. None would let a missing ID select all customers."""
+
 
 class ApiKeyFields(TypedDict, total=False):
     """In an update, None leaves a field as it is, and an empty value clears it."""
@@ -76,6 +93,14 @@ class ApiKeyFields(TypedDict, total=False):
     addresses: Sequence[str] | None
     """The networks from which the key works."""
     expires_at: datetime | Literal[""] | None
+
+
+class _Charge(TypedDict, total=False):
+    attributes: Attributes | None
+    cost: int | None
+    costs: Amounts | None
+    request_id: str | UUID | None
+    """An idempotency key. With it, a call that times out is repeated at another node."""
 
 
 class AsyncAdmin:
@@ -116,6 +141,27 @@ class AsyncAdmin:
         """Removes a customer's record. Their API keys keep working."""
         await self._send("DELETE", _path("customers", id))
 
+    async def erase_customer(self, id: str | int | UUID) -> Sequence[str]:
+        """Removes a customer's record, API keys, overrides, credits and usage. Returns what may remain elsewhere."""
+        answer = await self._send("POST", _path("customers", id, "erase"), {})
+        return tuple(answer["stays"])
+
+    async def charge(self, policy: str, customer: str | int | UUID, **options: Unpack[_Charge]) -> Decision:
+        """Decides and bills a request of a customer, without their API key. A denial charges nothing."""
+        call = encode(policy, options, _Charge)
+        return to_decision(
+            await self._exchange(Request(_path("customers", customer, "charge"), call.body, call.has_request_id))
+        )
+
+    async def refund(
+        self, policy: str, customer: str | int | UUID, *, ago: float | None = None, **options: Unpack[_Charge]
+    ) -> Decision:
+        """Returns the cost of a check or a charge, which was `ago` seconds ago, without the customer's API key."""
+        call = encode(policy, options, _Charge, ago=ago)
+        return to_decision(
+            await self._exchange(Request(_path("customers", customer, "refund"), call.body, call.has_request_id))
+        )
+
     async def list_customers(
         self, *, prefix: str | None = None, after: str | None = None, most: int | None = None
     ) -> Page[Customer]:
@@ -123,7 +169,7 @@ class AsyncAdmin:
         return load_page(Customer, await self._get("/v1/customers", prefix=prefix, after=after, most=most), "customers")
 
     async def create_api_key(self, **fields: Unpack[ApiKeyFields]) -> NewApiKey:
-        """Generates and registers an API key. Unlike the other calls, it is not repeated after a timeout."""
+        """Generates and registers an API key. It is not repeated after a timeout."""
         return load(NewApiKey, await self._send("POST", "/v1/api-keys/generate", _api_key(fields), idempotent=False))
 
     async def update_api_key(self, hash: str, **fields: Unpack[ApiKeyFields]) -> ApiKey:
@@ -131,16 +177,20 @@ class AsyncAdmin:
         answer = await self._send("PATCH", _api_key_path(hash), _api_key(fields))
         return load(ApiKey, answer.get("key"))
 
+    async def rotate_api_key(self, hash: str, *, grace: float = 0) -> NewApiKey:
+        """Replaces an API key by a new one with the same settings. The old one works for `grace` seconds."""
+        fields = {"grace": f"{seconds('grace', grace):f}s"}
+        return load(NewApiKey, await self._send("POST", _api_key_path(hash) + "/rotate", fields, idempotent=False))
+
     async def revoke_api_key(self, hash: str) -> None:
         """Makes an API key invalid."""
         await self._send("DELETE", _api_key_path(hash))
 
     async def list_api_keys(
-        self, *, tenant: str | None = None, user: str | None = None, after: str | None = None, most: int | None = None
+        self, *, tenant: str | None = _ALL, user: str | None = _ALL, after: str | None = None, most: int | None = None
     ) -> Page[ApiKey]:
         """Returns a page of the API keys of a tenant, of a user, or of everyone."""
-        _check_filters(tenant=tenant, user=user)
-        answer = await self._get("/v1/api-keys", tenant=tenant, user=user, after=after, most=most)
+        answer = await self._get("/v1/api-keys", **_filters(tenant=tenant, user=user), after=after, most=most)
         return load_page(ApiKey, answer, "keys")
 
     async def set_override(
@@ -187,15 +237,19 @@ class AsyncAdmin:
         self,
         policy: str,
         *,
-        subject: str | None = None,
+        subject: str | None = _ALL,
         from_: date | None = None,
         until: date | None = None,
         by: Sequence[Literal["day", "subject", "model"]] = ("subject",),
     ) -> UsageHistory:
         """Returns the totals of a range of UTC days, by default this month. `until` is exclusive."""
-        _check_filters(subject=subject)
-        query = {"from": from_, "until": until, "by": by if isinstance(by, str) else ",".join(by)}
-        return load(UsageHistory, await self._get("/v1/usage/history", policy=policy, subject=subject, **query))
+        query = {
+            **_filters(subject=subject),
+            "from": from_,
+            "until": until,
+            "by": by if isinstance(by, str) else ",".join(by),
+        }
+        return load(UsageHistory, await self._get("/v1/usage/history", policy=policy, **query))
 
     async def add_credits(self, policy: str, key: Key, amount: Decimal | int | str, *, id: str | int | UUID) -> Credits:
         """Tops up a prepaid balance, once per `id`, such as that of the payment. After an error, repeat the call."""
@@ -220,6 +274,9 @@ class AsyncAdmin:
 
     async def _send(self, method: str, path: str, fields: Json | None = None, idempotent: bool = True) -> Json:
         request = Request(path, b"" if fields is None else dumps(present(fields)), idempotent, method=method)
+        return await self._exchange(request)
+
+    async def _exchange(self, request: Request) -> Json:
         slots = self._slots.get()
         queued_at = time.monotonic()
         await slots.acquire("", math.inf)
@@ -266,9 +323,13 @@ class Admin:
     set_customer = _blocking(AsyncAdmin.set_customer)
     get_customer = _blocking(AsyncAdmin.get_customer)
     delete_customer = _blocking(AsyncAdmin.delete_customer)
+    erase_customer = _blocking(AsyncAdmin.erase_customer)
+    charge = _blocking(AsyncAdmin.charge)
+    refund = _blocking(AsyncAdmin.refund)
     list_customers = _blocking(AsyncAdmin.list_customers)
     create_api_key = _blocking(AsyncAdmin.create_api_key)
     update_api_key = _blocking(AsyncAdmin.update_api_key)
+    rotate_api_key = _blocking(AsyncAdmin.rotate_api_key)
     revoke_api_key = _blocking(AsyncAdmin.revoke_api_key)
     list_api_keys = _blocking(AsyncAdmin.list_api_keys)
     set_override = _blocking(AsyncAdmin.set_override)
@@ -288,7 +349,10 @@ class Admin:
 
 
 def _parts(key: Key) -> list[str]:
-    return [key_part(part) for part in (key if isinstance(key, list | tuple) else [key])]
+    parts = [key_part(part) for part in (key if isinstance(key, list | tuple) else [key])]
+    if "" in parts:
+        raise ValueError("drossel: the key is empty")
+    return parts
 
 
 def _path(route: str, *names: object) -> str:
@@ -320,8 +384,9 @@ def _time(value: datetime | str | None) -> str | None:
     return value.isoformat()
 
 
-def _check_filters(**filters: str | None) -> None:
+def _filters(**filters: str | None) -> Json:
     """An empty filter would show one customer the data of all."""
     for name, value in filters.items():
-        if value == "":
+        if value in ("", None):
             raise ValueError(f"drossel: {name} is empty; to select all, leave it out")
+    return {name: value for name, value in filters.items() if value is not _ALL}

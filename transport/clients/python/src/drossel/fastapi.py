@@ -8,6 +8,7 @@ Usage:
 import inspect
 from collections.abc import AsyncIterator, Callable
 from typing import Any, Unpack, cast
+from urllib.parse import unquote
 
 from fastapi import HTTPException, Response, params
 from fastapi.exceptions import RequestValidationError
@@ -16,6 +17,7 @@ from starlette.requests import HTTPConnection
 
 from ._async import AsyncDrossel
 from ._decision import Decision, HttpResponse
+from ._fastapi_routes import Patterns
 from ._guard import Guard, Passage, passage_of
 from ._incoming import from_scope
 from ._options import Options
@@ -39,12 +41,15 @@ def limit(drossel: AsyncDrossel, **options: Unpack[Options]) -> Callable[..., As
             raise TypeError(f"drossel: a dependency does not see the status, so {name} needs drossel.asgi.Limit")
     needs = {name: value for name, value in options.items() if isinstance(value, params.Depends)}
     guard = Guard(drossel, AsyncDrossel, cast(Options, {**options, **{name: _resolved(name) for name in needs}}))
+    patterns = Patterns()
 
     async def dependency(request: HTTPConnection, response: Response, **values: Any) -> AsyncIterator[Decision | None]:
         request.scope[_RESOLVED] = values
         passage = passage_of(request.scope)
         outer_headers = passage.http.headers
-        incoming = from_scope(request.scope)._replace(view=_route_name(request))
+        incoming = from_scope(request.scope)
+        pattern = patterns.find(request.scope, unquote(incoming.path))
+        incoming = incoming._replace(view=_route_name(request, pattern), pattern=pattern)
         refusal, custom, admission = await guard.decide(request, passage, incoming)
         if refusal:
             # The handlers of this request. Without this one, FastAPI responds with its usual {"detail": ...}.
@@ -81,10 +86,10 @@ def _resolved(name: str) -> Callable[[HTTPConnection], Any]:
     return lambda request: request.scope[_RESOLVED][f"drossel_{name}"]
 
 
-def _route_name(request: HTTPConnection) -> str:
+def _route_name(request: HTTPConnection, pattern: str) -> str:
     """Uses the route's pattern, so that neither a path parameter nor another method gives a caller a new limit."""
     route = request.scope["route"]
-    return f"{','.join(sorted(getattr(route, 'methods', ['GET'])))} {route.path}"
+    return f"{','.join(sorted(getattr(route, 'methods', ['GET'])))} {pattern}"
 
 
 def _add_headers(passage: Passage, response: Response) -> None:

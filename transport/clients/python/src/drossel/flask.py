@@ -42,7 +42,10 @@ def limit(drossel: Drossel, **options: Unpack[Options]) -> Callable[[Callable[..
     def decorate(view: Callable[..., Any]) -> Callable[..., Any]:
         @wraps(view)
         def limited(*args: Any, **kwargs: Any) -> Any:
-            incoming = from_environ(request.environ)._replace(view=request.endpoint or view.__name__)
+            # Apps that are mounted side by side may have equal endpoints.
+            name = f"{request.script_root} {request.endpoint or view.__name__}".lstrip()
+            pattern = request.script_root + request.url_rule.rule if request.url_rule else ""
+            incoming = from_environ(request.environ)._replace(view=name, pattern=pattern)
             refusal, custom, admission = run(guard.decide(request, passage_of(request.environ), incoming))
             after_this_request(partial(_follow, admission))
             if refusal:

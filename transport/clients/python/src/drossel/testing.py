@@ -53,8 +53,13 @@ class Fake:
         """Allows calls, with `identity` as the owner of their API key."""
         self._add(policy, key, {**_ALLOWED, "identity": identity and asdict(identity)})
 
-    def deny(self, policy: str | None = None, *, key: Key | None = None, retry_after: float = 1) -> None:
-        """Denies calls. A middleware responds with 429."""
+    def deny(
+        self, policy: str | None = None, *, key: Key | None = None, retry_after: float = 1, status: int = 429
+    ) -> None:
+        """Denies calls. A middleware responds with `status`, which is 401 for an invalid key, 403 for a suspension."""
+        if status != 429:
+            self._add(policy, key, _rejection(status))
+            return
         http = {
             "status": 429,
             "headers": {"Retry-After": str(math.ceil(retry_after)), "Content-Type": "application/problem+json"},
@@ -80,6 +85,17 @@ class Fake:
 
 
 _ALLOWED: Json = {"allowed": True, "http": {"headers": {}}}
+
+
+def _rejection(status: int) -> Json:
+    reasons = {401: "invalid_api_key", 403: "suspended"}
+    if status not in reasons:
+        raise ValueError(f"drossel: status is {status!r}, want 401, 403 or 429")
+    headers = {"Content-Type": "application/problem+json"}
+    if status == 401:
+        headers["WWW-Authenticate"] = "Bearer"
+    http = {"status": status, "headers": headers, "body": json.dumps({"title": "Denied", "status": status})}
+    return {"allowed": False, "never": True, "decided_by": reasons[status], "http": http}
 
 
 @contextmanager
@@ -112,6 +128,7 @@ class _Transport:
 
     async def update(self, request: Request) -> Json:
         fields = json.loads(request.body)
+        fields.get("attributes", {}).pop("route_pattern", None)  # the app has not set it
         op = "refund" if fields.get("refund") else request.path.removeprefix("/v1/")
         target = self._reservations.get(fields.get("id"), fields)
         call = Call(op, target.get("policy"), _key_in(target), fields)

@@ -1,6 +1,7 @@
 package review
 
 import (
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -8,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/cmd/internal/english"
 )
 
 // alternatives splits a key part such as "user|ip" into its attributes.
@@ -54,7 +54,7 @@ func (r *reviewer) checkOverrides(p *policy.Policy) {
 		if len(parts) != len(p.Key) {
 			r.warnf(pathIn(p, "overrides", key),
 				"policy %q: override %q never applies: the key has %s, joined by |, but the override has %d",
-				p.Name, key, english.Count(len(p.Key), "part", "parts"), len(parts))
+				p.Name, key, countParts(len(p.Key)), len(parts))
 			continue
 		}
 		req := &policy.Request{Parts: parts}
@@ -109,4 +109,11 @@ func keyParts(text string) (parts []string) {
 		}
 		text = after
 	}
+}
+
+func countParts(n int) string {
+	if n == 1 {
+		return "1 part"
+	}
+	return fmt.Sprint(n, " parts")
 }

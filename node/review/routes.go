@@ -21,7 +21,8 @@ func (r *reviewer) checkRoutes() {
 		for _, part := range p.Key {
 			if slices.Contains(alternatives(part), "route") {
 				r.warnf(pathIn(p, "key", part), `policy %q: key: "route" is compared as text, so each spelling of a path `+
-					`(/a, /A, /a/, /a;b) gets its own bucket: match routes in "when", and remove them from the key`,
+					`(/a, /A, /a/, /a;b) gets its own bucket: match routes in "when", and remove them from the key, `+
+					"unless the limiter runs behind a router",
 					p.Name)
 			}
 		}

@@ -6,14 +6,13 @@ import (
 	"slices"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/transport/envoy"
 )
 
 // builtinAttributes lists the attributes that Drossel's listeners set themselves, and the tier
 // attribute. All other attributes come from the user's programs or from configured headers, and may
 // have any name.
 var builtinAttributes = []string{
-	"route", "host", "method", "ip", policy.TierAttribute, envoy.DomainAttribute, envoy.DescriptorAttribute,
+	"route", "host", "method", "ip", policy.TierAttribute, envoyDomain, envoyDescriptor,
 }
 
 // commonAttributes lists frequently used attribute names, which are assumed to be spelled

@@ -1,6 +1,6 @@
 // Package review is the linter for policy files. It warns about constructs that are valid but
 // almost certainly mistakes, such as a limit that never applies or that applies to far more
-// requests than intended. It also counts the definitions in a file.
+// requests than intended.
 //
 // The package does not report invalid files (policy.Parse does) or enforce a style. Anything that
 // could be intentional gets no warning.

@@ -7,7 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/cmd/internal/review"
+	"github.com/drossel-dev/drossel/node/review"
 )
 
 func warnings(t *testing.T, text string) (all []string) {
@@ -127,7 +127,7 @@ f:4:26: policy "a": route "/b" also matches "/B" of policy "c", because many ser
 f:5:14: policy "b": route "/A/" also matches "/a" of policy "a", because many servers treat them as equal: ` +
 				`if yours does not, write not: {route: "/a"}
 f:6:50: policy "c": key: "route" is compared as text, so each spelling of a path (/a, /A, /a/, /a;b) gets its own bucket: ` +
-				`match routes in "when", and remove them from the key
+				`match routes in "when", and remove them from the key, unless the limiter runs behind a router
 f:7:29: policy "d": route "/x//%79?z" never matches, because paths are decoded, cleaned and stripped of their query: write "/x/y"
 f:7:57: policy "d": route "/u/*/" does not match the same routes without the trailing slash, which many servers treat as equal: write "/u/*"`},
 		{"ports of hosts", `
@@ -146,23 +146,6 @@ policies: {a: {key: [ip], limits: [{rate: 1/s}], overrides: {10.0.0.1: {unlimite
 				t.Error(diff)
 			}
 		})
-	}
-}
-
-func TestCount(t *testing.T) {
-	set, err := policy.Parse("f", []byte(`version: 1
-policies:
-  a: {key: [u], limits: [{rate: 1/s}, {rate: 2/h}], tiers: {x: {limits: [{rate: 3/s}]}, y: {unlimited: true}}}
-  b: {key: [u], unlimited: true, overrides: {x: {limits: [{rate: 3/s}, {rate: 9/h}]}}}
-`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got, want := review.Count(set).String(), "2 policies, 5 limits, 2 tiers, 1 override"; got != want {
-		t.Errorf("%s, want %s", got, want)
-	}
-	if got, want := review.Count(nil).String(), "0 policies, 0 limits, 0 tiers, 0 overrides"; got != want {
-		t.Errorf("%s, want %s", got, want)
 	}
 }
 

@@ -7,7 +7,12 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/policy/yamltext"
-	"github.com/drossel-dev/drossel/transport/envoy"
+)
+
+// The attributes that package envoy sets. Importing it would add Envoy's API to every embedding program.
+const (
+	envoyDomain     = "domain"
+	envoyDescriptor = "descriptor"
 )
 
 // Warnings returns the likely mistakes in set, in source order. text is the source from which set
@@ -27,7 +32,7 @@ func Warnings(name string, text []byte, set *policy.Set) []policy.Problem {
 			r.referenced[with] = true
 		}
 		r.referenced[p.Name] = r.referenced[p.Name] || p.IsOnlyNamed()
-		_, r.forEnvoy[p.Name] = p.When[envoy.DescriptorAttribute]
+		_, r.forEnvoy[p.Name] = p.When[envoyDescriptor]
 	}
 	for _, slip := range yamltext.Slips(text) {
 		if !slip.Hint {

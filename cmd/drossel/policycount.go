@@ -1,4 +1,4 @@
-package review
+package main
 
 import (
 	"strings"
@@ -7,16 +7,16 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/english"
 )
 
-// Counts holds the number of definitions in a policy set.
-type Counts struct {
+// policyCounts holds the number of definitions in a policy set.
+type policyCounts struct {
 	Policies int
 	// Limits includes the limits of tiers and overrides.
 	Limits           int
 	Tiers, Overrides int
 }
 
-// Count counts the definitions in set.
-func Count(set *policy.Set) (c Counts) {
+// countPolicies counts the definitions in set.
+func countPolicies(set *policy.Set) (c policyCounts) {
 	for _, p := range set.Definition().Policies {
 		c.Policies++
 		c.Tiers += len(p.Tiers)
@@ -32,7 +32,7 @@ func Count(set *policy.Set) (c Counts) {
 }
 
 // String returns a summary such as "2 policies, 5 limits, 3 tiers, 1 override".
-func (c Counts) String() string {
+func (c policyCounts) String() string {
 	return strings.Join([]string{
 		english.Count(c.Policies, "policy", "policies"), english.Count(c.Limits, "limit", "limits"),
 		english.Count(c.Tiers, "tier", "tiers"), english.Count(c.Overrides, "override", "overrides"),

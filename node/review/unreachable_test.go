@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/cmd/internal/review"
+	"github.com/drossel-dev/drossel/node/review"
 )
 
 // gateway is the example of a gateway to language models.
@@ -175,7 +175,7 @@ f:9:44: policy "e" is unlimited, but policy "c" still limits its requests: add r
 
 // TestReadme: the policies that people copy first cause no warnings.
 func TestReadme(t *testing.T) {
-	text, err := os.ReadFile("../../../README.md")
+	text, err := os.ReadFile("../../README.md")
 	if err != nil {
 		t.Fatal(err)
 	}

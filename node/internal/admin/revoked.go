@@ -1,0 +1,44 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/settings/apikeys"
+	"github.com/drossel-dev/drossel/node/internal/settings/keystore"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// formerOwners says whether a revocation remembers whose key it was.
+type formerOwners bool
+
+const (
+	rememberOwners formerOwners = true
+	forgetOwners   formerOwners = false
+)
+
+// ownersOfRevoked returns an entry with the owner of each key that changes revoke.
+func (a *APIKeys) ownersOfRevoked(changes []transport.Entry, previous map[bucket.ID]transport.Entry) (all []transport.Entry) {
+	if !a.cl.Finalized(cluster.Version3) { // release 0.4 would neither prune nor erase them
+		return nil
+	}
+	for _, e := range changes {
+		if e.Text != "" {
+			continue
+		}
+		was := previous[e.ID]
+		if k, err := keystore.ReadAPIKey(was.Text); err == nil {
+			ended := apikeys.Ended(k, a.cl.TimeOfDay())
+			ended.CreatedAt = time.UnixMicro(int64(was.Number)).Add(time.Second) // it is stored in whole seconds
+			all = append(all, a.store.RevokedEntry(e.ID, &ended))
+		}
+	}
+	return all
+}
+
+func (a *APIKeys) pruneLoop(ctx context.Context) {
+	clock.Poll(ctx, time.Hour, func() { a.store.PruneRevoked(ctx, a.cl.TimeOfDay().Add(-apikeys.FinishWithin)) })
+}

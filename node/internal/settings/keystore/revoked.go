@@ -1,0 +1,71 @@
+package keystore
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/transport"
+)
+
+// A revoked API key leaves a tombstone. Its former owner is kept in a second entry, with another ID and
+// another policy name, so that no lookup can mistake it for a valid key.
+
+const revokedSpace = " revoked_keys"
+
+// RevokedEntry returns the entry that remembers k, whose own entry was id. k.ExpiresAt is when the key
+// stopped working, and k.CreatedAt when it was last changed.
+func (l *Limits) RevokedEntry(id bucket.ID, k *policy.APIKey) transport.Entry {
+	return keyEntry(revokedSpace, l.nameID(id), k)
+}
+
+// RevokedKey returns what RevokedEntry has stored for id, or nil.
+func (l *Limits) RevokedKey(ctx context.Context, id bucket.ID) (*policy.APIKey, error) {
+	e, _, err := l.Find(ctx, l.nameID(id))
+	if err != nil || e.Text == "" {
+		return nil, err
+	}
+	return readKey(revokedSpace, e.Text)
+}
+
+// ForgetRevoked removes what is remembered of the revoked keys of a user or a tenant.
+func (l *Limits) ForgetRevoked(ctx context.Context, attribute, name string, idOf func(policy.KeyHash) bucket.ID) error {
+	keys, err := l.keysOf(ctx, revokedSpace, attribute, name)
+	if err != nil || len(keys) == 0 {
+		return err
+	}
+	removals := make([]transport.Entry, len(keys))
+	for i := range keys {
+		removals[i].ID = l.nameID(idOf(keys[i].Hash))
+	}
+	for _, r := range l.Set(ctx, removals) {
+		if r.Err != nil {
+			return r.Err
+		}
+	}
+	return nil
+}
+
+// PruneRevoked removes this node's entries of keys that stopped working before the given time. The next
+// call repeats what fails.
+func (l *Limits) PruneRevoked(ctx context.Context, before time.Time) {
+	var removals []transport.Entry
+	for part := range l.cfg.Partitions {
+		_ = l.cfg.Owned.Entries(part, func(e table.Entry) bool { // fails for the partitions of other nodes
+			if !strings.HasPrefix(e.Text, table.NameMark) || spaceOf(e.Text) != revokedSpace {
+				return true
+			}
+			if k, err := readKey(revokedSpace, e.Text); err == nil && k.ExpiresAt.Before(before) {
+				removals = append(removals, transport.Entry{ID: e.ID, Number: e.Number + 1}) // as in Prune
+			}
+			return true
+		})
+	}
+	for some := range slices.Chunk(removals, readBatch) {
+		l.Set(ctx, some)
+	}
+}

@@ -1,0 +1,49 @@
+package access
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+// errRefundByID is not door.ErrForbidden, which Go clients take for an outage.
+var errRefundByID = fmt.Errorf("%w: nothing was refunded, because API keys are required: send the API key of the check, "+
+	"or call POST /v1/customers/ID/refund with the role customers", policy.ErrInvalid)
+
+// refundsByID reports whether req is a refund without a required API key. A node applies those for its own
+// process, but the role Check must not give credits to a customer whose key it does not have.
+func (l limiter) refundsByID(req policy.Request) bool {
+	if !req.Refund || req.Limit != nil {
+		return false
+	}
+	node, ok := l.rates.(interface{ Policies() *policy.Set })
+	if !ok || (req.Key == "" && req.Parts == nil) {
+		return false
+	}
+	set := node.Policies()
+	keys := set.APIKeys()
+	req.Identify(nil)
+	return keys.Denies(policy.KeyMissing) && keys.Verifies(&req) && req.Attributes[keys.Attribute] == "" && !set.Exempt(&req)
+}
+
+// checkPermitted decides a batch, in which a refund by ID does not fail the other requests.
+func (l limiter) checkPermitted(ctx context.Context, reqs []policy.Request) []policy.Result {
+	if !slices.ContainsFunc(reqs, l.refundsByID) {
+		return l.next.CheckBatch(ctx, reqs)
+	}
+	results := slices.Repeat([]policy.Result{{Err: errRefundByID}}, len(reqs))
+	var permitted []policy.Request
+	var indexes []int
+	for i, req := range reqs {
+		if !l.refundsByID(req) {
+			permitted = append(permitted, req)
+			indexes = append(indexes, i)
+		}
+	}
+	for i, r := range l.next.CheckBatch(ctx, permitted) {
+		results[indexes[i]] = r
+	}
+	return results
+}

@@ -1,0 +1,92 @@
+package route
+
+import (
+	"cmp"
+	"net/http"
+	"strings"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+// The attributes.
+const (
+	// Route is the router's pattern, or the cleaned path if none is known.
+	Route = "route"
+	// Path is the path as it was sent, if Route does not say all about it.
+	Path = "route_path"
+	// Local is Route without the prefix that a mount has stripped, if there is one.
+	Local = "route_local"
+	// Pattern carries the pattern from a middleware in another language to the HTTP API. Unlike a new
+	// field, older nodes accept it.
+	Pattern = "route_pattern"
+)
+
+// IsAttribute reports whether name is an attribute that this package sets.
+func IsAttribute(name string) bool { return name == Route || name == Path || name == Local }
+
+// Set describes a request target. pattern may be "".
+func Set(attributes map[string]string, target, pattern string) {
+	path := policy.Path(target)
+	route := cmp.Or(pattern, path)
+	if route == "" {
+		return
+	}
+	attributes[Route] = route
+	if route == target {
+		return
+	}
+	sent := pathOf(target)
+	// Many routers do not resolve dot segments, and take /admin/../health for a page below /admin.
+	hasDots := sent != path && (strings.Contains(sent, "/.") || strings.Contains(strings.ToLower(sent), "/%2e"))
+	if route != path || hasDots {
+		attributes[Path] = sent
+	}
+}
+
+// pathOf returns a request target without its origin and query.
+func pathOf(target string) string {
+	if end := strings.IndexAny(target, "?#"); end >= 0 {
+		target = target[:end]
+	}
+	if _, rest, ok := strings.Cut(target, "://"); ok && target[0] != '/' {
+		_, path, _ := strings.Cut(rest, "/")
+		return "/" + path
+	}
+	return target
+}
+
+// SetRequest is Set for a request of net/http. It restores a prefix that http.StripPrefix has removed.
+func SetRequest(attributes map[string]string, r *http.Request) {
+	pattern := ""
+	if slash := strings.IndexByte(r.Pattern, '/'); slash >= 0 {
+		pattern = r.Pattern[slash:] // without method and host
+	}
+	path := r.URL.EscapedPath()
+	sent := pathOf(r.RequestURI)
+	prefix := strippedPrefix(sent, path)
+	if prefix == "" {
+		Set(attributes, path, pattern)
+		return
+	}
+	local := cmp.Or(pattern, policy.Path(path))
+	if pattern != "" && !strings.HasPrefix(pattern, prefix+"/") { // else it is the mount's own pattern
+		pattern = prefix + pattern
+	}
+	Set(attributes, sent, pattern)
+	attributes[Path] = sent
+	attributes[Local] = local
+}
+
+// strippedPrefix returns what was removed from the start of the path that was sent, or "".
+func strippedPrefix(sent, path string) string {
+	if sent == path {
+		return ""
+	}
+	if prefix, ok := strings.CutSuffix(policy.Path(sent), policy.Path(path)); ok {
+		return strings.TrimSuffix(prefix, "/")
+	}
+	if prefix, ok := strings.CutSuffix(sent, path); ok { // path climbs above the mount
+		return strings.TrimSuffix(policy.Path(prefix), "/")
+	}
+	return ""
+}
