@@ -32,7 +32,7 @@ func (e *sseParser) write(p []byte) {
 			p = p[1:]
 		}
 		e.wasCR = false
-		end := bytes.IndexAny(p, "\r\n")
+		end := lineEnd(p)
 		if end < 0 {
 			e.read(p)
 			return
@@ -42,6 +42,18 @@ func (e *sseParser) write(p []byte) {
 		e.wasCR = p[end] == '\r'
 		p = p[end+1:]
 	}
+}
+
+// lineEnd returns the index of the first CR or LF, or -1. It is several times faster than bytes.IndexAny.
+func lineEnd(p []byte) int {
+	lf := bytes.IndexByte(p, '\n')
+	if lf >= 0 {
+		p = p[:lf]
+	}
+	if cr := bytes.IndexByte(p, '\r'); cr >= 0 {
+		return cr
+	}
+	return lf
 }
 
 // read consumes a fragment of a line.

@@ -1,7 +1,5 @@
 package llm
 
-import "bytes"
-
 // maxBuffered is how much of an event is buffered while it might still be usage-only. Normally the
 // first few fields settle that.
 const maxBuffered = 64 << 10
@@ -32,7 +30,7 @@ const (
 func (f *usageFilter) feed(r *Reader, p []byte) []byte {
 	f.out = f.out[:0]
 	for len(p) > 0 {
-		end := bytes.IndexAny(p, "\r\n") + 1
+		end := lineEnd(p) + 1
 		if end == 0 {
 			end = len(p)
 		}

@@ -34,7 +34,6 @@ type Exchange struct {
 
 	sent   map[string]string // how the request spelled each of the provider's IDs
 	stores bool              // the request asks for a response with stored IDs
-	last   struct{ id, sealed string }
 }
 
 // Open returns the provider's ID if text is sealed for the owner, and text if it is not sealed. Otherwise ok
@@ -182,11 +181,7 @@ func (e *Exchange) sealField(collection, id string) string {
 	if isKeyword(collection, id) || e.isShared(collection) {
 		return id
 	}
-	if id != e.last.id { // each event of a stream repeats the ID of its item
-		e.last.id = id
-		e.last.sealed = e.Key.seal(e.Owner, id, mixedCase)
-	}
-	return e.last.sealed
+	return e.Key.seal(e.Owner, id, mixedCase)
 }
 
 var (

@@ -37,7 +37,7 @@ func (e *Exchange) SealResponse(res *http.Response, maySeal func() bool, scratch
 	}
 	isSmall := 0 <= res.ContentLength && res.ContentLength <= maxBuffered
 	for isSmall && body.readErr == nil {
-		body.fill(scratch)
+		body.ready.Write(body.readChunk(scratch))
 	}
 	res.Body = body
 	res.ContentLength = -1
@@ -55,18 +55,23 @@ type sealedBody struct {
 	readErr error
 }
 
-func (b *sealedBody) fill(scratch []byte) {
+func (b *sealedBody) readChunk(scratch []byte) []byte {
 	var n int
 	n, b.readErr = b.ReadCloser.Read(scratch)
-	b.ready.Write(b.rewrite(scratch[:n]))
+	chunk := b.rewrite(scratch[:n])
 	if b.err != nil {
 		b.readErr = b.err
 	}
+	return chunk
 }
 
 func (b *sealedBody) Read(p []byte) (int, error) {
 	for b.ready.Len() == 0 && b.readErr == nil && len(p) > 0 {
-		b.fill(p)
+		chunk := b.readChunk(p)
+		if n := copy(p, chunk); n > 0 {
+			b.ready.Write(chunk[n:])
+			return n, nil
+		}
 	}
 	if b.ready.Len() == 0 {
 		return 0, b.readErr

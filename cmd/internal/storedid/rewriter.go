@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"slices"
 
 	"github.com/tidwall/gjson"
 )
@@ -37,6 +38,14 @@ type rewriter struct {
 	err     error
 
 	started, isEvents bool
+
+	out []byte // reused for each chunk
+	// last is the latest replacement. Each event of a stream repeats the ID of its item.
+	last struct {
+		field *field
+		value string
+		text  []byte
+	}
 }
 
 type container struct {
@@ -56,7 +65,8 @@ const (
 	inID
 )
 
-// rewrite returns a chunk with its replacements. That is a part of p if there are none.
+// rewrite returns a chunk with its replacements. That is a part of p if there are none. The result is
+// valid until the next call.
 func (w *rewriter) rewrite(p []byte) []byte {
 	var out []byte
 	copied := 0 // p[:copied] is accounted for in out
@@ -92,7 +102,7 @@ func (w *rewriter) rewrite(p []byte) []byte {
 		case inID:
 			if text, changed := w.replaced(raw); changed || wasHeld {
 				if out == nil {
-					out = make([]byte, 0, len(p)+256)
+					out = slices.Grow(w.out[:0], len(p)+len(p)/8+256)
 				}
 				out = append(append(out, p[copied:i]...), text...)
 				copied = end
@@ -107,7 +117,8 @@ func (w *rewriter) rewrite(p []byte) []byte {
 	case out == nil:
 		return p
 	}
-	return append(out, p[copied:]...)
+	w.out = append(out, p[copied:]...)
+	return w.out
 }
 
 // isLongText reports whether n more bytes make a URI or an error message too long to hold back.
@@ -130,13 +141,19 @@ func (w *rewriter) replaced(raw []byte) (text []byte, changed bool) {
 	if len(raw) == 0 || bytes.HasPrefix(raw, []byte("data:")) {
 		return raw, false
 	}
+	if w.isEvents && w.last.field == w.next && w.last.value == string(raw) {
+		return w.last.text, true
+	}
 	old := unquote(raw)
 	value := w.replace(w.next, old)
 	if value == old {
 		return raw, false
 	}
 	quoted, _ := json.Marshal(value) // a string can always be encoded
-	return quoted[1 : len(quoted)-1], true
+	w.last.field = w.next
+	w.last.value = string(raw)
+	w.last.text = quoted[1 : len(quoted)-1]
+	return w.last.text, true
 }
 
 func unquote(raw []byte) string {
