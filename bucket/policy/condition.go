@@ -115,6 +115,9 @@ func (c Condition) compile(attrs map[string]Attribute, exempting bool) condition
 				continue
 			}
 			t.add(text)
+			if model := t.normalizer.untagged(text); model != "" {
+				t.normalized.add(model)
+			}
 			if alike := t.normalizer.pattern(text); alike != "" {
 				t.normalized.add(alike)
 			}

@@ -105,7 +105,19 @@ func newWeigher(w *Weights, attrs map[string]Attribute) *weigher {
 	out := &weigher{
 		unit: unitOf(w.Unit), by: w.By, fallback: max(w.Default, 1), normalizer: normalizerFor(w.By, attrs[w.By], false),
 	}
+	hasAllTags := make(map[string]bool)
+	for pattern := range w.Weights {
+		if model := out.normalizer.untagged(pattern); model != "" {
+			hasAllTags[model] = true
+		}
+	}
 	literal := func(pattern string) int {
+		if out.normalizer == asModel {
+			pattern = modelPattern(pattern)
+			if hasAllTags[pattern] {
+				pattern += ":latest" // more specific than "NAME:*"
+			}
+		}
 		if out.normalizer == asRoute {
 			pattern = parameter.ReplaceAllLiteralString(pattern, "_") // more specific than "*"
 		}
@@ -115,6 +127,9 @@ func newWeigher(w *Weights, attrs map[string]Attribute) *weigher {
 	for i, text := range slices.SortedFunc(maps.Keys(w.Weights), bySpecificity) {
 		out.weights = append(out.weights, w.Weights[text])
 		out.written.add(text, int32(i))
+		if model := out.normalizer.untagged(text); model != "" {
+			out.normalized.add(model, int32(i))
+		}
 		if alike := out.normalizer.pattern(text); alike != "" {
 			out.normalized.add(alike, int32(i))
 			if out.normalizer == asRoute {

@@ -103,6 +103,7 @@ const (
 	asHost
 	asRoute
 	asMethod // HEAD is also GET, because servers run the same handler for both
+	asModel
 )
 
 // normalizerFor returns an attribute's normalizer. Routes and methods are compared verbatim in
@@ -110,6 +111,8 @@ const (
 func normalizerFor(name string, kind Attribute, exempting bool) normalizer {
 	switch {
 	case kind.isAddress() || kind.Hash:
+	case name == modelAttribute:
+		return asModel
 	case name == hostAttribute:
 		return asHost
 	case name == routeAttribute && !exempting:
@@ -126,6 +129,8 @@ func (s normalizer) pattern(text string) string {
 	switch {
 	case s == asHost:
 		return Host(text)
+	case s == asModel:
+		return modelPattern(text)
 	case s == asMethod:
 		return text
 	case s != asRoute || strings.Contains(text, ";") || !strings.HasPrefix(text, "/") && !strings.HasPrefix(text, "*"):
@@ -138,15 +143,19 @@ func (s normalizer) pattern(text string) string {
 	return Route(text)
 }
 
-// spellings returns a pattern, and also its normalized form if that differs.
+// spellings returns a pattern, and also its normalized forms if they differ.
 func (s normalizer) spellings(text string) []string {
-	if alike := s.pattern(text); alike != "" && alike != text {
-		return []string{text, alike}
+	all := []string{text}
+	for _, alike := range [...]string{s.pattern(text), s.untagged(text)} {
+		if alike != "" && alike != text {
+			all = append(all, alike)
+		}
 	}
-	return []string{text}
+	return all
 }
 
-// forms returns a value's normalized forms. They differ only for a route with a trailing slash.
+// forms returns a value's normalized forms. They differ only for a route with a trailing slash,
+// and for a model with an optional part.
 func (s normalizer) forms(value string) (whole, trimmed string) {
 	switch s {
 	case asHost:
@@ -154,6 +163,9 @@ func (s normalizer) forms(value string) (whole, trimmed string) {
 		return host, host
 	case asRoute:
 		return routeForms(value)
+	case asModel:
+		whole = strings.ToLower(value)
+		return whole, ModelName(whole)
 	case asMethod:
 		if value == "HEAD" {
 			return "GET", "GET"

@@ -53,14 +53,14 @@ func newPricer(p *Prices, attrs map[string]Attribute) *pricer {
 	for _, pattern := range slices.Sorted(maps.Keys(p.Of)) {
 		list := r.add(pattern, p.Of[pattern], fallback)
 		indexes[pattern] = int64(len(r.lists))
-		if !strings.Contains(pattern, "*") {
-			exact[pattern] = list
+		if name := r.folded(pattern); !strings.Contains(pattern, "*") && exact[name] == nil {
+			exact[name] = list
 		}
 	}
 	const few = 8 // up to this many patterns, a linear scan is faster than a map
-	if len(exact) > few && normalizerFor(p.by(), attrs[p.by()], false) == verbatim {
+	if n := normalizerFor(p.by(), attrs[p.by()], false); len(exact) > few && (n == verbatim || n == asModel) {
 		r.exact = exact
-		maps.DeleteFunc(indexes, func(pattern string, _ int64) bool { return exact[pattern] != nil })
+		maps.DeleteFunc(indexes, func(pattern string, _ int64) bool { return !strings.Contains(pattern, "*") })
 	}
 	r.finder = newWeigher(&Weights{By: p.by(), Weights: indexes, Default: 1}, attrs)
 	for value := range r.exact { // of two patterns with as many literal characters, the first in order wins
@@ -109,6 +109,14 @@ func (r *pricer) add(pattern string, prices, fallback map[string]int64) *priceLi
 	return r.lists[len(r.lists)-1]
 }
 
+// folded returns the form in which the values of the attribute are compared.
+func (r *pricer) folded(value string) string {
+	if r.byModel {
+		return foldedModel(value)
+	}
+	return value
+}
+
 func literals(pattern string) int { return len(pattern) - strings.Count(pattern, "*") }
 
 // forTier returns the same pattern's list for a service tier. An unknown tier has the base prices.
@@ -116,7 +124,7 @@ func (l *priceList) forTier(tier string) *priceList { return cmp.Or(l.tiers[tier
 
 func (r *pricer) find(value string) *priceList {
 	if r.exact != nil {
-		if l := r.exact[value]; l != nil {
+		if l := r.exact[r.folded(value)]; l != nil {
 			return l
 		}
 	}
@@ -142,8 +150,8 @@ func (r *pricer) answered(requested *priceList, model string) *priceList {
 	if !r.byModel || model == "" {
 		return nil
 	}
-	l, stem := r.find(model), strings.Trim(requested.pattern, "*")
-	isLessExact := strings.HasPrefix(model, stem) && literals(l.pattern) <= len(stem)
+	l, stem := r.find(model), strings.Trim(modelPattern(requested.pattern), "*")
+	isLessExact := strings.HasPrefix(foldedModel(model), stem) && literals(modelPattern(l.pattern)) <= len(stem)
 	if l.pattern == requested.pattern || literals(l.pattern) == 0 || isLessExact {
 		return nil
 	}

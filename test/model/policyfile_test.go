@@ -119,6 +119,9 @@ func jsonText(o object) string {
 // productRequest translates a request of the model.
 func productRequest(r Request) policy.Request {
 	attributes := map[string]string{"user": r.User, "org": r.Org, "tier": r.Tier, "api_key": r.APIKey, "model": r.Model}
+	if r.Model != "" { // the spelling of a model changes nothing
+		attributes["model"] = [...]string{r.Model, "models/" + r.Model, r.Model + ":latest"}[uint64(r.Tokens)%3]
+	}
 	if r.BillingDay != 0 {
 		attributes["billing_day"] = fmt.Sprint(r.BillingDay)
 	}

@@ -120,6 +120,10 @@ func (c *Client) Settle(ctx context.Context, id string, used map[string]int64) (
 			CacheRead:   served.CacheRead, CacheWrite: served.CacheWrite, CacheWrite_1H: served.CacheWrite1h,
 			PromptTokens: served.PromptTokens,
 		}
+		if served.Extras != nil {
+			in.Served.Media = maps.Clone(served.Extras.Media)
+			in.Served.Tools = maps.Clone(served.Extras.Tools)
+		}
 	}
 	return retrySettlement(ctx, c, func(ctx context.Context, e *endpoint) (policy.Settlement, error) {
 		out, err := e.reservations.Settle(ctx, in)

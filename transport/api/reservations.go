@@ -67,10 +67,14 @@ func (s *reservationsServer) Settle(ctx context.Context, in *drosselv1.SettleReq
 	}
 	ctx = withOutcome(ctx, in.GetFailed(), in.GetAbandoned())
 	if served := in.GetServed(); served != nil {
+		var extras *policy.Extras
+		if len(served.Media)+len(served.Tools) > 0 {
+			extras = &policy.Extras{Media: served.Media, Tools: served.Tools}
+		}
 		ctx = policy.WithServed(ctx, policy.Served{
 			Model: served.Model, ServiceTier: served.ServiceTier,
 			CacheRead: served.CacheRead, CacheWrite: served.CacheWrite,
-			CacheWrite1h: served.CacheWrite_1H, PromptTokens: served.PromptTokens,
+			CacheWrite1h: served.CacheWrite_1H, PromptTokens: served.PromptTokens, Extras: extras,
 		})
 	}
 	r, err := s.impl.Settle(ctx, in.GetId(), in.GetUsed())

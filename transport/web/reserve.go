@@ -106,6 +106,11 @@ func updateFields(units string) fields[updateBody] {
 	return all
 }
 
+var extrasFields = fields[policy.Extras]{
+	"media": func(p parser, at string, e *policy.Extras) (err error) { e.Media, err = integerMap(p, at); return },
+	"tools": func(p parser, at string, e *policy.Extras) (err error) { e.Tools, err = integerMap(p, at); return },
+}
+
 var servedFields = func() fields[policy.Served] {
 	type reader = func(parser, string, *policy.Served) error
 	text := func(field func(*policy.Served) *string) reader {
@@ -129,6 +134,10 @@ var servedFields = func() fields[policy.Served] {
 		"cache_write":    count(func(s *policy.Served) *int64 { return &s.CacheWrite }),
 		"cache_write_1h": count(func(s *policy.Served) *int64 { return &s.CacheWrite1h }),
 		"prompt_tokens":  count(func(s *policy.Served) *int64 { return &s.PromptTokens }),
+		"extras": func(p parser, at string, s *policy.Served) (err error) {
+			s.Extras, err = object(p, at, extrasFields)
+			return
+		},
 	}
 }()
 

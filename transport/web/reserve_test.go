@@ -244,6 +244,10 @@ func TestSettleServed(t *testing.T) {
 	if want := (policy.Served{Model: "m", ServiceTier: "flex", CacheRead: 4, CacheWrite: 3, CacheWrite1h: 2, PromptTokens: 9}); d.served != want {
 		t.Errorf("%d %s: served %+v", w.Code, w.Body, d.served)
 	}
+	ask(h, "POST", "/v1/settle", `{"id": "AbC", "served": {"extras": {"media": {"audio_input": 2}, "tools": {"web_search": 1}}}}`)
+	if e := d.served.Extras; e == nil || e.Media["audio_input"] != 2 || e.Tools["web_search"] != 1 {
+		t.Errorf("extras: %+v", e)
+	}
 	if w := ask(h, "POST", "/v1/settle", `{"id": "AbC", "served": {"cache_reads": 4}}`); w.Code != http.StatusBadRequest {
 		t.Errorf("an unknown field: %d %s", w.Code, w.Body)
 	}

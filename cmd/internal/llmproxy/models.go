@@ -21,13 +21,9 @@ import (
 // allowedModels are the patterns of the models that one customer may use.
 type allowedModels []string
 
-// contain reports whether a model is allowed. Gemini and Ollama list models with a prefix or a tag that
-// calls may omit, so those are optional.
+// contain reports whether a model is allowed.
 func (a allowedModels) contain(model string) bool {
-	short := func(name string) string { return strings.TrimSuffix(strings.TrimPrefix(name, "models/"), ":latest") }
-	return slices.ContainsFunc(a, func(pattern string) bool {
-		return policy.Matches(pattern, model) || policy.Matches(pattern, short(model)) || short(pattern) == model
-	})
+	return slices.ContainsFunc(a, func(pattern string) bool { return policy.MatchesModel(pattern, model) })
 }
 
 func modelRefusal(model string) string {

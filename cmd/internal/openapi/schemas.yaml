@@ -236,6 +236,14 @@ written:
       cache_write: {type: integer, format: int64, description: The input tokens that were written to the cache.}
       cache_write_1h: {type: integer, format: int64, description: The part of `cache_write` that is kept for an hour.}
       prompt_tokens: {type: integer, format: int64, description: The prompt length if it is not `input_tokens`.}
+      extras: {$ref: ~Extras, description: The call's media tokens and hosted tools.}
+  Extras:
+    type: object
+    description: Usage that is not priced as text.
+    additionalProperties: false
+    properties:
+      media: {$ref: ~Amounts, description: Tokens by a name such as `image_output`.}
+      tools: {$ref: ~Amounts, description: The uses of hosted tools by a name such as `web_search`.}
   Settlement:
     type: object
     required: [used, estimated, repeated]

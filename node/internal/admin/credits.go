@@ -105,9 +105,7 @@ func (c *Credits) resolve(ctx context.Context, req *policy.TopUp) (*topUp, error
 	if err != nil {
 		return nil, err
 	}
-	if m, ok := keystore.MoveOf(o.cl, rule.Policy, key); ok {
-		err = o.store.Move(ctx, []keystore.Move{m})
-	}
+	err = o.store.Move(ctx, keystore.MovesOf(o.cl, rule.Policy, key))
 	return &topUp{
 		key:   rules.Key{Plan: rule.Own(), ID: id, Partition: o.cl.PartitionOf(id)},
 		limit: rule.Own().Policy.CreditLimit(), name: rule.Policy.Listed(key), id: req.ID, amount: amount,

@@ -23,6 +23,7 @@ import (
 // All spellings of an API key share the bucket of the bare key. Data of cluster version 0 may have usage
 // and an override under "Bearer KEY". Bucket IDs are hashes, so only a request can name that bucket,
 // and the node that receives the request moves its contents. A cluster that was founded empty never looks.
+// The spellings of a model in a key move in the same way, from cluster version 3.
 
 const (
 	// retryMoveAfter is how long a node waits before it repeats a move that has failed.
@@ -60,11 +61,15 @@ func (s *legacyKeys) locate(ctx context.Context, k *key, req *policy.Request) (e
 		return err
 	}
 	k.Partition = cl.PartitionOf(k.ID)
-	if k.passive || !cl.HasLegacyData() {
+	if k.passive || !apikeys.MayHaveMoved(cl, k.Plan.Policy) {
 		return nil
 	}
 	// A look sees only the limits of its plan, so a limit that is restored later needs another.
 	id := k.ID
+	if apikeys.HasModel(k.Plan.Policy) { // so do another spelling, and finalizing
+		id, _ = apikeys.IDAsSpelled(cl, k.Plan.Policy, req)
+		id.Hi ^= uint64(cl.Version())
+	}
 	for _, l := range k.Plan.Group.Limits() {
 		id.Hi ^= l.Tag
 	}
@@ -73,7 +78,7 @@ func (s *legacyKeys) locate(ctx context.Context, k *key, req *policy.Request) (e
 	}
 	until := time.Duration(math.MaxInt64)
 	if err := s.move(ctx, k.Plan, k.ID, *req); err != nil {
-		cl.Log.Debug("the former bucket of an API key was not moved", "policy", k.Plan.Name, "error", err)
+		cl.Log.Debug("the former bucket of a key was not moved", "policy", k.Plan.Name, "error", err)
 		until = cl.Elapsed() + retryMoveAfter
 	}
 	s.setChecked(id, until)
@@ -100,13 +105,26 @@ func (s *legacyKeys) setChecked(id bucket.ID, until time.Duration) {
 	shard.Put(id, until)
 }
 
-// move moves the override and the usage of a request's former bucket to the bucket to.
+// move moves the override and the usage of a request's former buckets to the bucket to.
 func (s *legacyKeys) move(ctx context.Context, pl *rules.Plan, to bucket.ID, req policy.Request) error {
-	cl := s.e.cl
-	from, ok := apikeys.FormerID(cl, pl.Policy, &req)
-	if !ok || pl.Protects {
+	if pl.Protects {
 		return nil
 	}
+	former := apikeys.FormerIDs(s.e.cl, pl.Policy, &req)
+	if slices.Contains(former, to) { // the cluster was finalized just now
+		return errMoveRefused
+	}
+	for _, from := range former {
+		if err := s.moveFrom(ctx, pl, req, from, to); err != nil || pl.Limits[0].InFlight {
+			return err
+		}
+	}
+	return nil
+}
+
+// moveFrom is move for one former bucket, but moves the overrides of all.
+func (s *legacyKeys) moveFrom(ctx context.Context, pl *rules.Plan, req policy.Request, from, to bucket.ID) error {
+	cl := s.e.cl
 	ctx, cancel := context.WithTimeout(cl.Life(), cl.LookupTimeout(ctx, cl.PartitionOf(from)))
 	defer cancel()
 	if pl.Limits[0].InFlight {
@@ -157,6 +175,9 @@ func (s *legacyKeys) isEmpty(ctx context.Context, pl *rules.Plan, id bucket.ID) 
 	capacities := make([]int64, len(pl.Limits))
 	for i := range capacities {
 		capacities[i] = pl.Capacity(i)
+		if capacities[i] == 0 && pl.Limits[i].Credits { // a look at no tokens shows nothing of what top-ups have paid for
+			return false, nil
+		}
 	}
 	k := lookKey(s.keyOf(pl, id, capacities))
 	k.until, _ = s.e.cl.Until(ctx)
@@ -176,11 +197,11 @@ func (s *legacyKeys) moveOverride(ctx context.Context, pl *rules.Plan, req *poli
 	if pl.Rule == nil || pl.IsStrict() { // no override applies
 		return pl, nil
 	}
-	m, _ := keystore.MoveOf(s.e.cl, pl.Rule.Policy, req)
-	if err := s.e.store.Move(ctx, []keystore.Move{m}); err != nil || pl.Limits[0].InFlight {
+	moves := keystore.MovesOf(s.e.cl, pl.Rule.Policy, req)
+	if err := s.e.store.Move(ctx, moves); err != nil || len(moves) == 0 || pl.Limits[0].InFlight {
 		return nil, err
 	}
-	override, _, err := s.e.store.Get(ctx, m.To)
+	override, _, err := s.e.store.Get(ctx, moves[0].To)
 	if err == nil && override.Text != "" {
 		pl, err = pl.Rule.Override(override.Text, pl)
 	}
@@ -279,7 +300,8 @@ func (s *legacyKeys) usage(ctx context.Context, uncapped *rules.Plan, id bucket.
 			cost = bucket.MaxTokens
 		}
 		d, err := s.e.lookAt(ctx, key{Key: s.keyOf(uncapped, id, used)}, i, cost)
-		if err != nil || d.Never {
+		isSpent := uncapped.Limits[i].Count == 0 && d.Limit == bucket.MaxTokens // without a refill, any usage is final
+		if err != nil || (d.Never && !isSpent) {
 			return used, cmp.Or(err, errMoveRefused)
 		}
 		used[i] = uncapped.Capacity(i) - d.Remaining

@@ -171,7 +171,9 @@ func (s *Service) sum(ctx context.Context, q totals.Query, d days, c catalog) (t
 				}
 			}
 			for _, row := range reply.Rows {
-				if err := addUsage(sums.Of(totals.Group{Day: row.Day, Subject: row.Subject, Model: row.Model}), row); err != nil {
+				// Release 0.4 has recorded models as their callers spelled them.
+				group := totals.Group{Day: row.Day, Subject: row.Subject, Model: policy.ModelName(row.Model)}
+				if err := addUsage(sums.Of(group), row); err != nil {
 					return nil, err
 				}
 			}

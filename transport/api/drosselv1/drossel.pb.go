@@ -2161,7 +2161,11 @@ type Served struct {
 	// The part of cache_write that is kept for an hour.
 	CacheWrite_1H int64 `protobuf:"varint,5,opt,name=cache_write_1h,json=cacheWrite1h,proto3" json:"cache_write_1h,omitempty"`
 	// The prompt length that selects higher prices. Default: input_tokens.
-	PromptTokens  int64 `protobuf:"varint,6,opt,name=prompt_tokens,json=promptTokens,proto3" json:"prompt_tokens,omitempty"`
+	PromptTokens int64 `protobuf:"varint,6,opt,name=prompt_tokens,json=promptTokens,proto3" json:"prompt_tokens,omitempty"`
+	// The parts of input_tokens and output_tokens that are not text, by their names in the prices.
+	Media map[string]int64 `protobuf:"bytes,7,rep,name=media,proto3" json:"media,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The uses of each hosted tool, such as web_search.
+	Tools         map[string]int64 `protobuf:"bytes,8,rep,name=tools,proto3" json:"tools,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2236,6 +2240,20 @@ func (x *Served) GetPromptTokens() int64 {
 		return x.PromptTokens
 	}
 	return 0
+}
+
+func (x *Served) GetMedia() map[string]int64 {
+	if x != nil {
+		return x.Media
+	}
+	return nil
+}
+
+func (x *Served) GetTools() map[string]int64 {
+	if x != nil {
+		return x.Tools
+	}
+	return nil
 }
 
 // Settlement reports what was charged for a reservation.
@@ -2597,7 +2615,7 @@ type LeaseRequest_Turn struct {
 
 func (x *LeaseRequest_Turn) Reset() {
 	*x = LeaseRequest_Turn{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[38]
+	mi := &file_drosselv1_drossel_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2609,7 +2627,7 @@ func (x *LeaseRequest_Turn) String() string {
 func (*LeaseRequest_Turn) ProtoMessage() {}
 
 func (x *LeaseRequest_Turn) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[38]
+	mi := &file_drosselv1_drossel_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2673,7 +2691,7 @@ type LeaseRequest_Purse struct {
 
 func (x *LeaseRequest_Purse) Reset() {
 	*x = LeaseRequest_Purse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[39]
+	mi := &file_drosselv1_drossel_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2685,7 +2703,7 @@ func (x *LeaseRequest_Purse) String() string {
 func (*LeaseRequest_Purse) ProtoMessage() {}
 
 func (x *LeaseRequest_Purse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[39]
+	mi := &file_drosselv1_drossel_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2776,7 +2794,7 @@ type LeaseRequest_Decided struct {
 
 func (x *LeaseRequest_Decided) Reset() {
 	*x = LeaseRequest_Decided{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[40]
+	mi := &file_drosselv1_drossel_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2788,7 +2806,7 @@ func (x *LeaseRequest_Decided) String() string {
 func (*LeaseRequest_Decided) ProtoMessage() {}
 
 func (x *LeaseRequest_Decided) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[40]
+	mi := &file_drosselv1_drossel_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2873,7 +2891,7 @@ type LeaseGrant_NextTurn struct {
 
 func (x *LeaseGrant_NextTurn) Reset() {
 	*x = LeaseGrant_NextTurn{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[41]
+	mi := &file_drosselv1_drossel_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2885,7 +2903,7 @@ func (x *LeaseGrant_NextTurn) String() string {
 func (*LeaseGrant_NextTurn) ProtoMessage() {}
 
 func (x *LeaseGrant_NextTurn) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[41]
+	mi := &file_drosselv1_drossel_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2936,7 +2954,7 @@ type LeaseGrant_Terms struct {
 
 func (x *LeaseGrant_Terms) Reset() {
 	*x = LeaseGrant_Terms{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[42]
+	mi := &file_drosselv1_drossel_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2948,7 +2966,7 @@ func (x *LeaseGrant_Terms) String() string {
 func (*LeaseGrant_Terms) ProtoMessage() {}
 
 func (x *LeaseGrant_Terms) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[42]
+	mi := &file_drosselv1_drossel_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3007,7 +3025,7 @@ type LeaseGrant_Limit struct {
 
 func (x *LeaseGrant_Limit) Reset() {
 	*x = LeaseGrant_Limit{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[43]
+	mi := &file_drosselv1_drossel_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3019,7 +3037,7 @@ func (x *LeaseGrant_Limit) String() string {
 func (*LeaseGrant_Limit) ProtoMessage() {}
 
 func (x *LeaseGrant_Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[43]
+	mi := &file_drosselv1_drossel_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3096,7 +3114,7 @@ type LeaseGrant_Answer struct {
 
 func (x *LeaseGrant_Answer) Reset() {
 	*x = LeaseGrant_Answer{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[44]
+	mi := &file_drosselv1_drossel_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3108,7 +3126,7 @@ func (x *LeaseGrant_Answer) String() string {
 func (*LeaseGrant_Answer) ProtoMessage() {}
 
 func (x *LeaseGrant_Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[44]
+	mi := &file_drosselv1_drossel_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3387,7 +3405,7 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\tabandoned\x18\x06 \x01(\bR\tabandoned\x1a7\n" +
 	"\tUsedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xcc\x01\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xaa\x03\n" +
 	"\x06Served\x12\x14\n" +
 	"\x05model\x18\x01 \x01(\tR\x05model\x12!\n" +
 	"\fservice_tier\x18\x02 \x01(\tR\vserviceTier\x12\x1d\n" +
@@ -3396,7 +3414,17 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\vcache_write\x18\x04 \x01(\x03R\n" +
 	"cacheWrite\x12$\n" +
 	"\x0ecache_write_1h\x18\x05 \x01(\x03R\fcacheWrite1h\x12#\n" +
-	"\rprompt_tokens\x18\x06 \x01(\x03R\fpromptTokens\"\xb5\x01\n" +
+	"\rprompt_tokens\x18\x06 \x01(\x03R\fpromptTokens\x123\n" +
+	"\x05media\x18\a \x03(\v2\x1d.drossel.v1.Served.MediaEntryR\x05media\x123\n" +
+	"\x05tools\x18\b \x03(\v2\x1d.drossel.v1.Served.ToolsEntryR\x05tools\x1a8\n" +
+	"\n" +
+	"MediaEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\x1a8\n" +
+	"\n" +
+	"ToolsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xb5\x01\n" +
 	"\n" +
 	"Settlement\x124\n" +
 	"\x04used\x18\x01 \x03(\v2 .drossel.v1.Settlement.UsedEntryR\x04used\x12\x1c\n" +
@@ -3538,7 +3566,7 @@ func file_drosselv1_drossel_proto_rawDescGZIP() []byte {
 }
 
 var file_drosselv1_drossel_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_drosselv1_drossel_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_drosselv1_drossel_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_drosselv1_drossel_proto_goTypes = []any{
 	(Refusal)(0),                 // 0: drossel.v1.Refusal
 	(DecidedBy)(0),               // 1: drossel.v1.DecidedBy
@@ -3579,33 +3607,35 @@ var file_drosselv1_drossel_proto_goTypes = []any{
 	nil,                          // 36: drossel.v1.Reservation.CostsEntry
 	nil,                          // 37: drossel.v1.ExtendRequest.CostsEntry
 	nil,                          // 38: drossel.v1.SettleRequest.UsedEntry
-	nil,                          // 39: drossel.v1.Settlement.UsedEntry
-	(*LeaseRequest_Turn)(nil),    // 40: drossel.v1.LeaseRequest.Turn
-	(*LeaseRequest_Purse)(nil),   // 41: drossel.v1.LeaseRequest.Purse
-	(*LeaseRequest_Decided)(nil), // 42: drossel.v1.LeaseRequest.Decided
-	(*LeaseGrant_NextTurn)(nil),  // 43: drossel.v1.LeaseGrant.NextTurn
-	(*LeaseGrant_Terms)(nil),     // 44: drossel.v1.LeaseGrant.Terms
-	(*LeaseGrant_Limit)(nil),     // 45: drossel.v1.LeaseGrant.Limit
-	(*LeaseGrant_Answer)(nil),    // 46: drossel.v1.LeaseGrant.Answer
-	(*durationpb.Duration)(nil),  // 47: google.protobuf.Duration
+	nil,                          // 39: drossel.v1.Served.MediaEntry
+	nil,                          // 40: drossel.v1.Served.ToolsEntry
+	nil,                          // 41: drossel.v1.Settlement.UsedEntry
+	(*LeaseRequest_Turn)(nil),    // 42: drossel.v1.LeaseRequest.Turn
+	(*LeaseRequest_Purse)(nil),   // 43: drossel.v1.LeaseRequest.Purse
+	(*LeaseRequest_Decided)(nil), // 44: drossel.v1.LeaseRequest.Decided
+	(*LeaseGrant_NextTurn)(nil),  // 45: drossel.v1.LeaseGrant.NextTurn
+	(*LeaseGrant_Terms)(nil),     // 46: drossel.v1.LeaseGrant.Terms
+	(*LeaseGrant_Limit)(nil),     // 47: drossel.v1.LeaseGrant.Limit
+	(*LeaseGrant_Answer)(nil),    // 48: drossel.v1.LeaseGrant.Answer
+	(*durationpb.Duration)(nil),  // 49: google.protobuf.Duration
 }
 var file_drosselv1_drossel_proto_depIdxs = []int32{
 	33, // 0: drossel.v1.CheckRequest.attributes:type_name -> drossel.v1.CheckRequest.AttributesEntry
 	34, // 1: drossel.v1.CheckRequest.costs:type_name -> drossel.v1.CheckRequest.CostsEntry
 	3,  // 2: drossel.v1.CheckRequest.limit:type_name -> drossel.v1.Limit
-	47, // 3: drossel.v1.CheckRequest.ago:type_name -> google.protobuf.Duration
-	47, // 4: drossel.v1.CheckRequest.max_wait:type_name -> google.protobuf.Duration
-	47, // 5: drossel.v1.Decision.retry_after:type_name -> google.protobuf.Duration
-	47, // 6: drossel.v1.Decision.reset_after:type_name -> google.protobuf.Duration
+	49, // 3: drossel.v1.CheckRequest.ago:type_name -> google.protobuf.Duration
+	49, // 4: drossel.v1.CheckRequest.max_wait:type_name -> google.protobuf.Duration
+	49, // 5: drossel.v1.Decision.retry_after:type_name -> google.protobuf.Duration
+	49, // 6: drossel.v1.Decision.reset_after:type_name -> google.protobuf.Duration
 	1,  // 7: drossel.v1.Decision.decided_by:type_name -> drossel.v1.DecidedBy
-	47, // 8: drossel.v1.Decision.window:type_name -> google.protobuf.Duration
-	47, // 9: drossel.v1.Decision.wait:type_name -> google.protobuf.Duration
+	49, // 8: drossel.v1.Decision.window:type_name -> google.protobuf.Duration
+	49, // 9: drossel.v1.Decision.wait:type_name -> google.protobuf.Duration
 	0,  // 10: drossel.v1.Decision.refusal:type_name -> drossel.v1.Refusal
-	47, // 11: drossel.v1.Decision.waited:type_name -> google.protobuf.Duration
+	49, // 11: drossel.v1.Decision.waited:type_name -> google.protobuf.Duration
 	5,  // 12: drossel.v1.Decision.identity:type_name -> drossel.v1.Identity
 	2,  // 13: drossel.v1.CheckBatchRequest.checks:type_name -> drossel.v1.CheckRequest
 	31, // 14: drossel.v1.CheckBatchRequest.leases:type_name -> drossel.v1.LeaseRequest
-	47, // 15: drossel.v1.Deferred.longest_wait:type_name -> google.protobuf.Duration
+	49, // 15: drossel.v1.Deferred.longest_wait:type_name -> google.protobuf.Duration
 	9,  // 16: drossel.v1.CheckBatchResponse.results:type_name -> drossel.v1.Result
 	32, // 17: drossel.v1.CheckBatchResponse.grants:type_name -> drossel.v1.LeaseGrant
 	4,  // 18: drossel.v1.Result.decision:type_name -> drossel.v1.Decision
@@ -3619,51 +3649,53 @@ var file_drosselv1_drossel_proto_depIdxs = []int32{
 	11, // 26: drossel.v1.GetLimitsRequest.key:type_name -> drossel.v1.LimitsKey
 	21, // 27: drossel.v1.ListLimitsResponse.keys:type_name -> drossel.v1.ListedKey
 	2,  // 28: drossel.v1.ReserveRequest.request:type_name -> drossel.v1.CheckRequest
-	47, // 29: drossel.v1.ReserveRequest.life:type_name -> google.protobuf.Duration
+	49, // 29: drossel.v1.ReserveRequest.life:type_name -> google.protobuf.Duration
 	35, // 30: drossel.v1.ReserveRequest.known:type_name -> drossel.v1.ReserveRequest.KnownEntry
 	4,  // 31: drossel.v1.Reservation.decision:type_name -> drossel.v1.Decision
 	36, // 32: drossel.v1.Reservation.costs:type_name -> drossel.v1.Reservation.CostsEntry
-	47, // 33: drossel.v1.Reservation.life:type_name -> google.protobuf.Duration
+	49, // 33: drossel.v1.Reservation.life:type_name -> google.protobuf.Duration
 	7,  // 34: drossel.v1.Reservation.deferred:type_name -> drossel.v1.Deferred
 	4,  // 35: drossel.v1.Reservation.limits:type_name -> drossel.v1.Decision
 	37, // 36: drossel.v1.ExtendRequest.costs:type_name -> drossel.v1.ExtendRequest.CostsEntry
 	38, // 37: drossel.v1.SettleRequest.used:type_name -> drossel.v1.SettleRequest.UsedEntry
 	27, // 38: drossel.v1.SettleRequest.served:type_name -> drossel.v1.Served
-	39, // 39: drossel.v1.Settlement.used:type_name -> drossel.v1.Settlement.UsedEntry
-	2,  // 40: drossel.v1.LeaseRequest.check:type_name -> drossel.v1.CheckRequest
-	41, // 41: drossel.v1.LeaseRequest.purse:type_name -> drossel.v1.LeaseRequest.Purse
-	42, // 42: drossel.v1.LeaseRequest.decided:type_name -> drossel.v1.LeaseRequest.Decided
-	40, // 43: drossel.v1.LeaseRequest.turn:type_name -> drossel.v1.LeaseRequest.Turn
-	44, // 44: drossel.v1.LeaseGrant.terms:type_name -> drossel.v1.LeaseGrant.Terms
-	46, // 45: drossel.v1.LeaseGrant.answer:type_name -> drossel.v1.LeaseGrant.Answer
-	43, // 46: drossel.v1.LeaseGrant.turn:type_name -> drossel.v1.LeaseGrant.NextTurn
-	45, // 47: drossel.v1.LeaseGrant.Terms.limits:type_name -> drossel.v1.LeaseGrant.Limit
-	4,  // 48: drossel.v1.LeaseGrant.Limit.decision:type_name -> drossel.v1.Decision
-	2,  // 49: drossel.v1.RateLimiter.Check:input_type -> drossel.v1.CheckRequest
-	6,  // 50: drossel.v1.RateLimiter.CheckBatch:input_type -> drossel.v1.CheckBatchRequest
-	13, // 51: drossel.v1.LimitsStore.SetLimits:input_type -> drossel.v1.SetLimitsRequest
-	17, // 52: drossel.v1.LimitsStore.GetLimits:input_type -> drossel.v1.GetLimitsRequest
-	19, // 53: drossel.v1.LimitsList.ListLimits:input_type -> drossel.v1.ListLimitsRequest
-	22, // 54: drossel.v1.Reservations.Reserve:input_type -> drossel.v1.ReserveRequest
-	24, // 55: drossel.v1.Reservations.Begin:input_type -> drossel.v1.BeginRequest
-	25, // 56: drossel.v1.Reservations.Extend:input_type -> drossel.v1.ExtendRequest
-	26, // 57: drossel.v1.Reservations.Settle:input_type -> drossel.v1.SettleRequest
-	29, // 58: drossel.v1.Reservations.Cancel:input_type -> drossel.v1.CancelRequest
-	4,  // 59: drossel.v1.RateLimiter.Check:output_type -> drossel.v1.Decision
-	8,  // 60: drossel.v1.RateLimiter.CheckBatch:output_type -> drossel.v1.CheckBatchResponse
-	14, // 61: drossel.v1.LimitsStore.SetLimits:output_type -> drossel.v1.SetLimitsResponse
-	18, // 62: drossel.v1.LimitsStore.GetLimits:output_type -> drossel.v1.GetLimitsResponse
-	20, // 63: drossel.v1.LimitsList.ListLimits:output_type -> drossel.v1.ListLimitsResponse
-	23, // 64: drossel.v1.Reservations.Reserve:output_type -> drossel.v1.Reservation
-	23, // 65: drossel.v1.Reservations.Begin:output_type -> drossel.v1.Reservation
-	23, // 66: drossel.v1.Reservations.Extend:output_type -> drossel.v1.Reservation
-	28, // 67: drossel.v1.Reservations.Settle:output_type -> drossel.v1.Settlement
-	30, // 68: drossel.v1.Reservations.Cancel:output_type -> drossel.v1.CancelResponse
-	59, // [59:69] is the sub-list for method output_type
-	49, // [49:59] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	39, // 39: drossel.v1.Served.media:type_name -> drossel.v1.Served.MediaEntry
+	40, // 40: drossel.v1.Served.tools:type_name -> drossel.v1.Served.ToolsEntry
+	41, // 41: drossel.v1.Settlement.used:type_name -> drossel.v1.Settlement.UsedEntry
+	2,  // 42: drossel.v1.LeaseRequest.check:type_name -> drossel.v1.CheckRequest
+	43, // 43: drossel.v1.LeaseRequest.purse:type_name -> drossel.v1.LeaseRequest.Purse
+	44, // 44: drossel.v1.LeaseRequest.decided:type_name -> drossel.v1.LeaseRequest.Decided
+	42, // 45: drossel.v1.LeaseRequest.turn:type_name -> drossel.v1.LeaseRequest.Turn
+	46, // 46: drossel.v1.LeaseGrant.terms:type_name -> drossel.v1.LeaseGrant.Terms
+	48, // 47: drossel.v1.LeaseGrant.answer:type_name -> drossel.v1.LeaseGrant.Answer
+	45, // 48: drossel.v1.LeaseGrant.turn:type_name -> drossel.v1.LeaseGrant.NextTurn
+	47, // 49: drossel.v1.LeaseGrant.Terms.limits:type_name -> drossel.v1.LeaseGrant.Limit
+	4,  // 50: drossel.v1.LeaseGrant.Limit.decision:type_name -> drossel.v1.Decision
+	2,  // 51: drossel.v1.RateLimiter.Check:input_type -> drossel.v1.CheckRequest
+	6,  // 52: drossel.v1.RateLimiter.CheckBatch:input_type -> drossel.v1.CheckBatchRequest
+	13, // 53: drossel.v1.LimitsStore.SetLimits:input_type -> drossel.v1.SetLimitsRequest
+	17, // 54: drossel.v1.LimitsStore.GetLimits:input_type -> drossel.v1.GetLimitsRequest
+	19, // 55: drossel.v1.LimitsList.ListLimits:input_type -> drossel.v1.ListLimitsRequest
+	22, // 56: drossel.v1.Reservations.Reserve:input_type -> drossel.v1.ReserveRequest
+	24, // 57: drossel.v1.Reservations.Begin:input_type -> drossel.v1.BeginRequest
+	25, // 58: drossel.v1.Reservations.Extend:input_type -> drossel.v1.ExtendRequest
+	26, // 59: drossel.v1.Reservations.Settle:input_type -> drossel.v1.SettleRequest
+	29, // 60: drossel.v1.Reservations.Cancel:input_type -> drossel.v1.CancelRequest
+	4,  // 61: drossel.v1.RateLimiter.Check:output_type -> drossel.v1.Decision
+	8,  // 62: drossel.v1.RateLimiter.CheckBatch:output_type -> drossel.v1.CheckBatchResponse
+	14, // 63: drossel.v1.LimitsStore.SetLimits:output_type -> drossel.v1.SetLimitsResponse
+	18, // 64: drossel.v1.LimitsStore.GetLimits:output_type -> drossel.v1.GetLimitsResponse
+	20, // 65: drossel.v1.LimitsList.ListLimits:output_type -> drossel.v1.ListLimitsResponse
+	23, // 66: drossel.v1.Reservations.Reserve:output_type -> drossel.v1.Reservation
+	23, // 67: drossel.v1.Reservations.Begin:output_type -> drossel.v1.Reservation
+	23, // 68: drossel.v1.Reservations.Extend:output_type -> drossel.v1.Reservation
+	28, // 69: drossel.v1.Reservations.Settle:output_type -> drossel.v1.Settlement
+	30, // 70: drossel.v1.Reservations.Cancel:output_type -> drossel.v1.CancelResponse
+	61, // [61:71] is the sub-list for method output_type
+	51, // [51:61] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_drosselv1_drossel_proto_init() }
@@ -3689,7 +3721,7 @@ func file_drosselv1_drossel_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_drosselv1_drossel_proto_rawDesc), len(file_drosselv1_drossel_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   45,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

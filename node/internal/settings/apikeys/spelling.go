@@ -14,8 +14,19 @@ import (
 const formerScheme = "Bearer "
 
 // BucketID returns the bucket of a request under p. All spellings of an API key share the bucket of
-// the bare key.
-func BucketID(cl *cluster.Cluster, p *policy.Policy, req *policy.Request) (_ bucket.ID, err error) {
+// the bare key, and those of a model share one too.
+func BucketID(cl *cluster.Cluster, p *policy.Policy, req *policy.Request) (bucket.ID, error) {
+	if model := modelOf(p, req); model != "" && cl.Finalized(cluster.Version3) {
+		if shared := sharedSpelling(model); shared != model {
+			respelled := withModel(p, *req, shared)
+			return IDAsSpelled(cl, p, &respelled)
+		}
+	}
+	return IDAsSpelled(cl, p, req)
+}
+
+// IDAsSpelled is like BucketID, but keeps the spelling of a model.
+func IDAsSpelled(cl *cluster.Cluster, p *policy.Policy, req *policy.Request) (_ bucket.ID, err error) {
 	var buf [128]byte
 	var key []byte
 	if p.HasAPIKey() {
@@ -26,30 +37,50 @@ func BucketID(cl *cluster.Cluster, p *policy.Policy, req *policy.Request) (_ buc
 	return cl.BucketID(key), err
 }
 
-// FormerID returns the bucket that the request had with "Bearer KEY" at cluster version 0.
-// ok is false if the cluster was founded empty, or if the request's key has no API key.
-func FormerID(cl *cluster.Cluster, p *policy.Policy, req *policy.Request) (id bucket.ID, ok bool) {
-	if !p.HasAPIKey() || !cl.HasLegacyData() {
-		return id, false
+// MayHaveMoved reports whether the keys of p can have former buckets.
+func MayHaveMoved(cl *cluster.Cluster, p *policy.Policy) bool {
+	return (cl.HasLegacyData() && p.HasAPIKey()) || (HasModel(p) && cl.Finalized(cluster.Version3))
+}
+
+// FormerIDs returns the other buckets that a request's key may have had: with "Bearer KEY" at cluster
+// version 0, and with other spellings of its model before version 3.
+func FormerIDs(cl *cluster.Cluster, p *policy.Policy, req *policy.Request) (ids []bucket.ID) {
+	if !MayHaveMoved(cl, p) {
+		return nil
 	}
-	current, err := BucketID(cl, p, req)
-	key, _ := p.AppendKeyWithScheme(nil, req, formerScheme)
-	id = cl.BucketID(key)
-	return id, err == nil && id != current
+	requests, schemes := modelSpellings(p, req), []string{""}
+	if !cl.Finalized(cluster.Version3) {
+		requests = requests[:1]
+	}
+	if cl.HasLegacyData() {
+		schemes = append(schemes, formerScheme)
+	}
+	current, _ := BucketID(cl, p, req) // an invalid key has no valid spelling either
+	for i := range requests {
+		for _, scheme := range schemes {
+			key, err := p.AppendKeyWithScheme(nil, &requests[i], scheme)
+			if id := cl.BucketID(key); err == nil && id != current && !slices.Contains(ids, id) {
+				ids = append(ids, id)
+			}
+		}
+	}
+	return ids
 }
 
 // Spellings returns the encoded keys under which a request may have been counted: with its API key
-// as sent, bare, and with "Bearer ".
+// as sent, bare, and with "Bearer ", and with each spelling of its model.
 func Spellings(p *policy.Policy, req *policy.Request) ([][]byte, error) {
 	sent, err := p.AppendKey(nil, req)
 	if err != nil {
 		return nil, err
 	}
 	all := [][]byte{sent}
-	for _, scheme := range []string{"", formerScheme} {
-		key, _ := p.AppendKeyWithScheme(nil, req, scheme)
-		if !slices.ContainsFunc(all, func(other []byte) bool { return bytes.Equal(key, other) }) {
-			all = append(all, key)
+	for _, spelled := range modelSpellings(p, req) {
+		for _, scheme := range []string{"", formerScheme} {
+			key, _ := p.AppendKeyWithScheme(nil, &spelled, scheme)
+			if key != nil && !slices.ContainsFunc(all, func(other []byte) bool { return bytes.Equal(key, other) }) {
+				all = append(all, key)
+			}
 		}
 	}
 	return all, nil
