@@ -120,5 +120,7 @@ type Examined = inspect.Examined
 //   - Pending ([]string): UpgradeStatus.Pending.
 //   - Timeouts (*overview.Timeouts): the recent part of Stats.TimedOut, or nil.
 //   - Gaps ([]overview.Gap): for the reporting node, the limits that do not apply to the cluster's traffic.
+//   - UnjoinedAddresses ([]string): those that Stats.UnjoinedAddresses counts.
+//   - RollCallUnavailable (bool): Stats.RollCallUnavailable.
 //   - Host (json.RawMessage): the result of Config.HostFacts.
 type Facts = inspect.Facts

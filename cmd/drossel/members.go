@@ -129,9 +129,15 @@ func unhealthy(members []node.MemberStatus, expect int) string {
 		}
 	}
 	owned := 0
+	atGuest := slices.ContainsFunc(members, func(m node.MemberStatus) bool { return m.Self && !m.Listed })
 	for _, m := range members {
 		s := m.Status
 		switch {
+		case isServingGuest(m):
+		case !m.Listed && m.State == "guest" && s == nil:
+			return fmt.Sprintf("%s does not answer", m.ID)
+		case !m.Listed && s != nil && strings.HasPrefix(s.Waits, "is a guest"):
+			return fmt.Sprintf("%s %s", m.ID, s.Waits)
 		case !m.Listed:
 			return fmt.Sprintf("%s is not a member (yet)", m.ID)
 		case s == nil:
@@ -140,7 +146,7 @@ func unhealthy(members []node.MemberStatus, expect int) string {
 			return fmt.Sprintf("%s %s", m.ID, s.Waits)
 		case members[0].Status == nil || s.Epoch != members[0].Status.Epoch:
 			return "the members disagree on the member list"
-		case expect > 0 && !m.Acknowledges:
+		case expect > 0 && !m.Acknowledges && !atGuest:
 			return fmt.Sprintf("%s does not acknowledge the queried node (yet)", m.ID)
 		}
 		owned += s.Partitions
@@ -155,6 +161,10 @@ func unhealthy(members []node.MemberStatus, expect int) string {
 }
 
 func printMembers(out io.Writer, members []node.MemberStatus) error {
+	var folded string
+	if !isWide(out) {
+		members, folded = foldGuests(members)
+	}
 	w := newTable(out)
 	rare := func(cells ...string) string { // formats columns that only --wide shows
 		if !isWide(out) {
@@ -200,7 +210,10 @@ func printMembers(out io.Writer, members []node.MemberStatus) error {
 	if !selfWarns {
 		warnings = append(warnings, unanswered...)
 	}
-	if err := w.Flush(); err != nil || warnings == nil {
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	if _, err := io.WriteString(out, folded); err != nil || warnings == nil {
 		return err
 	}
 	_, err := fmt.Fprintf(out, "\nwarning: %s\n", strings.Join(warnings, "\nwarning: "))

@@ -177,7 +177,8 @@ func changePolicies(cmd *cobra.Command, addr, path string, in any) error {
 		fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: %s keeps it in memory only (no --data-dir): "+
 			"it is lost if all nodes are down at once\n", a.Edition.Node)
 	}
-	missing, old := 0, 0
+	const maxRows = 64 // of a larger fleet, only the nodes that need attention are listed
+	missing, old, omitted := 0, 0, 0
 	rows := newTable(out)
 	for _, o := range a.Nodes {
 		state := "up to date"
@@ -191,11 +192,17 @@ func changePolicies(cmd *cobra.Command, addr, path string, in any) error {
 			state = "still has " + o.Edition
 		case o.Lacks != "":
 			state += ", but cannot enforce it: " + o.Lacks
+		case len(a.Nodes) > maxRows:
+			omitted++
+			continue
 		}
 		if !o.Has {
 			missing++
 		}
 		fmt.Fprintf(rows, "%s\t%s\n", o.Node, state)
+	}
+	if omitted > 0 {
+		fmt.Fprintf(rows, "%d of %d nodes\tup to date\n", omitted, len(a.Nodes))
 	}
 	if err := rows.Flush(); err != nil {
 		return err

@@ -31,7 +31,8 @@ groups:
       - alert: DrosselHotOwner
         expr: |
           instance:drossel_checks_served:rate5m > 1000
-            > on (job) group_left () 3 * quantile by (job) (0.5, instance:drossel_checks_served:rate5m)
+            > on (job) group_left () 3 * quantile by (job) (0.5,
+              instance:drossel_checks_served:rate5m unless on (job, instance) drossel_ring_partitions_owned == 0)
         for: 10m
         labels: {severity: warning}
         annotations:

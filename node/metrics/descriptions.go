@@ -109,6 +109,12 @@ var (
 		"Cluster version that this node uses. It rises when an upgrade is finalized.")
 	ringMembers = desc("ring_members",
 		"Voting members on this node's member list.")
+	ringGuests = desc("ring_guests",
+		"Nodes of a large fleet that own no keys.")
+	unjoinedAddresses = desc("seed_unjoined_addresses",
+		"Addresses that the DNS seeds have listed for 90 s, and that have not joined. The cluster may have split.")
+	rollCallUnavailable = desc("roll_call_unavailable",
+		"1 if the roll call is enabled, but DNS has listed no node before it was ready.")
 	ringPartitions = desc("ring_partitions",
 		"Total number of partitions.")
 	ringPartitionsOwned = desc("ring_partitions_owned",
@@ -235,6 +241,7 @@ func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 
 		tableGroups, tableBytes, groupsRefused, limitSets, keysWithOverrides,
 
+		ringGuests, unjoinedAddresses, rollCallUnavailable,
 		clusterVersion, ringMembers, ringPartitions, ringPartitionsOwned, ringEpoch, linksUp, linksEncrypted,
 		unauthenticatedRefused, secretStep, peerCertExpiry,
 

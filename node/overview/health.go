@@ -28,9 +28,13 @@ func (o *Overview) availability() Answer {
 	a := Answer{Alarm: true, Advice: "To find the cause:", Command: "drossel doctor"}
 	fallbackDenied := lastMinute(o.History.DeniedByRule) > 0
 	unhealthy := o.filterNodes(func(n *Node) bool { return n.Listed && (n.CutOff || n.Error != "" && !n.Older) })
+	lostGuests := o.filterNodes(func(n *Node) bool { return n.State == "guest" && (n.CutOff || n.Error != "") })
 	switch {
 	case len(unhealthy) > 0:
 		a.Headline, a.Detail = nodeNames(unhealthy)+" can't be reached by some nodes.", "It may be a cause."
+	case len(lostGuests) > 0:
+		a.Headline = plural(len(lostGuests), "guest does", "guests do") + " not answer or reach a quorum."
+		a.Detail = "That may be a cause. It is normal for a few seconds after an instance has stopped."
 	case fallbackDenied:
 		a.Headline = "All nodes respond, but fallbacks denied checks."
 		a.Detail = "That is a cause: in the last minute an owner or Redis timed out, or ran out of memory."

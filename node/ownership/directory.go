@@ -57,7 +57,7 @@ func (m *Machine) Listed(now bucket.Instant, l Listing) {
 		entries[id] = directoryEntry{wasListed: true}
 	}
 	m.directory = directory{l, now, entries}
-	m.reopen(now)
+	machineSeat{m}.Reopen(now, nil)
 }
 
 // absentFor reports whether the listings of at least d have omitted a node.
@@ -80,26 +80,57 @@ func (m *Machine) isDelisted(now bucket.Instant, id string) bool {
 	return m.trustsDirectory(now) && m.directory.absentFor(id, delistDelay) && (e.wasListed || predecessor)
 }
 
-// reopen ends the minority status of this lineage once the members that it waits for have been unlisted
-// for Config.Heal, and the directory lists exactly its own members.
-func (m *Machine) reopen(now bucket.Instant) {
-	if m.cfg.Heal <= 0 || m.list.isMajority() || !m.hasAuthority(now) || !m.trustsDirectory(now) || !m.MatchesListing(now) {
-		return
+// mayReopen reports whether this lineage is a minority whose missing members have been unlisted for
+// Config.Heal. guests are the listed nodes outside the list, which might belong to another lineage.
+func (m *Machine) mayReopen(now bucket.Instant) (guests []string, ok bool) {
+	if m.cfg.Heal <= 0 || m.list.isMajority() || !m.hasAuthority(now) || !m.trustsDirectory(now) || !m.listsMembers(now) {
+		return nil, false
 	}
 	e := m.list.electorate()
 	for _, id := range e.list.members {
-		if !m.list.Has(id) && !slices.Contains(e.reported, id) && !m.directory.absentFor(id, m.cfg.Heal) {
-			return
+		accounted := m.list.Has(id) || slices.Contains(e.reported, id) || slices.Contains(m.directory.IDs, id)
+		if !accounted && !m.directory.absentFor(id, m.cfg.Heal) {
+			return nil, false
 		}
 	}
-	e.resolved = true
-	m.setElectorate(e)
-	m.broadcast(&ListIs{m.list})
+	return slices.DeleteFunc(slices.Clone(m.directory.IDs), m.list.Has), true
 }
 
-// MatchesListing reports whether the latest listing has exactly the members, and this node hears them all.
+func (m machineSeat) ToReopen(now bucket.Instant) []string {
+	if guests, ok := m.mayReopen(now); ok && m.list.members[0] == m.self.ID { // one member asks for all
+		return guests
+	}
+	return nil
+}
+
+func (m machineSeat) Reopen(now bucket.Instant, lineages map[string]uint64) {
+	guests, ok := m.mayReopen(now)
+	for _, id := range guests {
+		line, answered := lineages[id]
+		ok = ok && answered && line == m.Line()
+	}
+	if ok {
+		e := m.list.electorate()
+		e.resolved = true
+		m.setElectorate(e)
+		m.broadcast(&ListIs{m.list})
+	}
+}
+
+// listsMembers reports whether the latest listing has all members and no unknown address, and this node
+// hears all members.
+func (m *Machine) listsMembers(now bucket.Instant) bool {
+	listed := 0
+	for _, id := range m.directory.IDs {
+		if m.list.Has(id) && (id == m.self.ID || m.hears(now, id)) {
+			listed++
+		}
+	}
+	return m.directory.Unknown == 0 && listed == len(m.list.members)
+}
+
+// MatchesListing reports whether the latest listing has exactly the members, apart from guests, and this
+// node hears them all.
 func (m *Machine) MatchesListing(now bucket.Instant) bool {
-	d := &m.directory
-	differs := func(id string) bool { return !m.list.Has(id) || id != m.self.ID && !m.hears(now, id) }
-	return d.Unknown == 0 && len(d.IDs) == len(m.list.members) && !slices.ContainsFunc(d.IDs, differs)
+	return len(m.directory.IDs) <= len(m.list.members)+m.seat.Unconnected && m.listsMembers(now)
 }

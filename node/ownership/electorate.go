@@ -89,6 +89,13 @@ func (l List) nextElectorate(reported ...string) electorate {
 // IsPart reports whether this node belongs to a minority lineage, so that other nodes may be
 // deciding the same keys. Limits that fail closed must then admit nothing.
 func (m *Machine) IsPart(now bucket.Instant) bool {
+	if m.follows() { // without a report of a quorum, the members may have recovered without one
+		return m.informed.Minority || !m.followsQuorum(now)
+	}
+	return m.isMinority(now)
+}
+
+func (m *Machine) isMinority(now bucket.Instant) bool {
 	return !m.list.isMajority() || now < m.minorityUntil
 }
 

@@ -75,6 +75,9 @@ func (m *Machine) renew(now bucket.Instant, reason string) {
 		}
 		m.parts[part].takeover = nil
 	}
+	if m.joined {
+		m.mustReturn(now)
+	}
 	old := m.nextIncarnation()
 	m.firstIntact = m.self.Incarnation
 	m.authority = now

@@ -105,12 +105,18 @@ func (m *Machine) Report(now bucket.Instant) Report {
 		member.Zone = m.zones.current[id]
 		r.Members = append(r.Members, member)
 	}
+	isGuest := m.isGuest() // it computes no placement, and takes the present owners for it
+	if isGuest {
+		r.Placed = slices.Clone(m.list.members)
+	}
 	r.Partitions = make([]PartitionReport, len(m.parts))
 	for part := range m.parts {
 		p := &m.parts[part]
 		entry := &r.Partitions[part]
 		*entry = PartitionReport{Here: p.presence(), Claim: p.known, Placed: m.placed.owner(part), Last: p.lastMove}
 		switch h := p.held; {
+		case isGuest:
+			entry.Placed = p.known.Owner
 		case h != nil:
 			entry.CopyAt = h.replica.holder.ID
 		case entry.Here == HereCopy:
@@ -144,6 +150,12 @@ func (m *Machine) memberReport(now bucket.Instant, id string) MemberReport {
 		r.Acknowledged = time.Duration(now - at)
 	}
 	r.Lost = m.voter.isLost(r.Member)
+	if m.follows() && r.Listed { // a guest gets no heartbeats
+		r.State = Active
+		r.Silent = !m.Hears(now, id)
+		r.Lost = false
+		r.Heard = -1
+	}
 	return r
 }
 

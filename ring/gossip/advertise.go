@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
+	"slices"
 )
 
 // resolver is the part of net.Resolver that this package uses.
@@ -34,8 +36,8 @@ func (s seed) resolve(ctx context.Context, dns resolver) ([]netip.AddrPort, erro
 var defaultRouteProbes = []string{"192.0.2.1:9", "[2001:db8::1]:9"}
 
 // outboundIP returns the local address that other nodes are most likely to reach. In order of
-// preference, that is the source address for the first remote seed, for a seed on this host, or for
-// the default route. Without any route it fails if there are seeds, and otherwise returns
+// preference, that is the source address for the first remote seed, for a seed on this host, or
+// likeliestIP. Without any route it fails if there are seeds, and otherwise returns
 // interfaceIP.
 func outboundIP(ctx context.Context, seeds []seed, dns resolver) (netip.Addr, error) {
 	var loopback netip.Addr
@@ -57,16 +59,52 @@ func outboundIP(ctx context.Context, seeds []seed, dns resolver) (netip.Addr, er
 	if loopback.IsValid() {
 		return loopback, nil
 	}
+	var routed, named []netip.Addr
 	for _, addr := range defaultRouteProbes {
 		if ip, err := sourceIP(ctx, addr); err == nil {
-			return ip, nil
+			routed = append(routed, ip)
 		}
+	}
+	if slices.ContainsFunc(seeds, seed.isService) {
+		named = hostIPs(ctx, dns)
+	}
+	if ip, ok := likeliestIP(routed, named); ok {
+		return ip, nil
 	}
 	if len(seeds) > 0 {
 		return netip.Addr{}, fmt.Errorf("%w: no seed can be routed to, so the address to advertise is unknown; "+
 			"set Advertise (--gossip-advertise) to the IP address at which other nodes reach this one", ErrConfig)
 	}
 	return interfaceIP(), nil
+}
+
+// likeliestIP chooses among the source addresses of the default routes and the addresses of the host name. A
+// default route may only lead out of the network, as in IPv6 pods with an IPv4 address for outgoing calls,
+// whereas the name of a pod has the address that its Service will list.
+func likeliestIP(routed, named []netip.Addr) (ip netip.Addr, ok bool) {
+	both := slices.DeleteFunc(slices.Clone(routed), func(ip netip.Addr) bool { return !slices.Contains(named, ip) })
+	global := slices.DeleteFunc(slices.Clone(routed), netip.Addr.IsLinkLocalUnicast)
+	if all := slices.Concat(both, named, global, routed); len(all) > 0 {
+		return all[0], true
+	}
+	return ip, false
+}
+
+// hostIPs returns the global unicast addresses of the host name that belong to this host.
+func hostIPs(ctx context.Context, dns resolver) (own []netip.Addr) {
+	name, err := os.Hostname()
+	if err != nil {
+		return nil
+	}
+	ips, _ := dns.LookupNetIP(ctx, "ip", name) // many hosts have no entry
+	for _, ip := range ips {
+		ip = ip.Unmap()
+		source, err := sourceIP(ctx, netip.AddrPortFrom(ip, 9).String())
+		if err == nil && source == ip && ip.IsGlobalUnicast() {
+			own = append(own, ip)
+		}
+	}
+	return own
 }
 
 // interfaceIP returns the first global unicast address of an interface, for networks without a

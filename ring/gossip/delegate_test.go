@@ -27,7 +27,7 @@ func TestAdmitValidatesNodes(t *testing.T) {
 			ErrParameters, `has "p=other", this node "m" has "p="`},
 		{"another name", memberlist.Node{Name: "node-/bef", Meta: goldenMeta.encode()},
 			errMeta, `it describes process "node-/bee"`},
-		{"another version", memberlist.Node{Name: "node-/bee", Meta: newer}, errMeta, "its version is 9, this node knows 1"},
+		{"another version", memberlist.Node{Name: "node-/bee", Meta: newer}, errMeta, "its version is 9, this node knows 2"},
 		{"another program", memberlist.Node{Name: "host"}, errMeta, `node "host" at 10.0.0.1:7946: invalid node record`},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -71,16 +71,29 @@ func (g *Gossip) SetState(ctx context.Context, state ring.State) error {
 	if state < ring.Joining || state > ring.Leaving {
 		return fmt.Errorf("%w: state %d is not joining, active or leaving", ErrConfig, uint8(state))
 	}
-	err := g.await(ctx, running, func() error {
-		g.publishing.Lock()
-		defer g.publishing.Unlock()
-		g.roster.setState(state)
-		return g.list.UpdateNode(updateTimeout)
-	})
-	if err != nil {
+	if err := g.publish(ctx, func() { g.roster.setState(state) }); err != nil {
 		return fmt.Errorf("publish state %s: %w", state, err)
 	}
 	return nil
+}
+
+// SetZone publishes the availability zone of this node, and returns as SetState does. Nodes of release
+// 0.4 cannot join afterwards.
+func (g *Gossip) SetZone(ctx context.Context, zone string) error {
+	if err := g.publish(ctx, func() { g.roster.setZone(zone) }); err != nil {
+		return fmt.Errorf("publish zone: %w", err)
+	}
+	return nil
+}
+
+// publish changes this node's record, and broadcasts it.
+func (g *Gossip) publish(ctx context.Context, change func()) error {
+	return g.await(ctx, running, func() error {
+		g.publishing.Lock()
+		defer g.publishing.Unlock()
+		change()
+		return g.list.UpdateNode(updateTimeout)
+	})
 }
 
 // Leave announces that this node is leaving. It returns when that has been broadcast, after 5 s, or

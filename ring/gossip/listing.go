@@ -12,6 +12,7 @@ import (
 // is included.
 func (g *Gossip) Listing(ctx context.Context) (map[netip.AddrPort]string, error) {
 	listed := make(map[netip.AddrPort]string)
+	known := g.roster.idsByAddr()
 	for _, s := range g.seeds {
 		addrs, err := s.resolve(ctx, g.resolver)
 		if err != nil {
@@ -23,21 +24,22 @@ func (g *Gossip) Listing(ctx context.Context) (map[netip.AddrPort]string, error)
 			case g.self.contains(addr):
 				listed[addr] = g.cfg.Self.ID
 			default:
-				listed[addr] = g.roster.idAt(addr)
+				listed[addr] = known[addr]
 			}
 		}
 	}
 	return listed, nil
 }
 
-// idAt returns the ID of the newest other process at a gossip address, or "".
-func (r *roster) idAt(addr netip.AddrPort) (newest string) {
+// idsByAddr returns the ID of the newest other process at each gossip address.
+func (r *roster) idsByAddr() map[netip.AddrPort]string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for id, at := range r.addrs {
-		if at == addr && r.others[id].Boot >= r.others[newest].Boot {
-			newest = id
+	ids := make(map[netip.AddrPort]string, len(r.addrs))
+	for id, addr := range r.addrs {
+		if r.others[id].Boot >= r.others[ids[addr]].Boot {
+			ids[addr] = id
 		}
 	}
-	return newest
+	return ids
 }

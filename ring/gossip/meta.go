@@ -15,6 +15,7 @@ import (
 //	state    1 byte
 //	boot     8 bytes, big-endian
 //	id, peer, fingerprint    each a length of 2 bytes, big-endian, and its bytes
+//	zone     the remaining bytes; only in version 2, which release 0.4 refuses
 //
 // The encoding is canonical. A new field or state needs a new version.
 type meta struct {
@@ -24,6 +25,7 @@ type meta struct {
 
 const (
 	metaVersion = 1
+	zoneVersion = 2
 	metaFixed   = 1 + 1 + 8 + 3*2
 	metaMax     = metaFixed + MaxIDBytes + MaxPeerBytes + MaxFingerprintBytes
 )
@@ -39,6 +41,10 @@ func (m meta) encode() []byte {
 		b = binary.BigEndian.AppendUint16(b, uint16(len(text)))
 		b = append(b, text...)
 	}
+	if zone := m.member.Zone; zone != "" && len(b)+len(zone) <= metaMax { // only extreme names leave no room
+		b[0] = zoneVersion
+		b = append(b, zone...)
+	}
 	return b
 }
 
@@ -46,9 +52,9 @@ func decodeMeta(b []byte) (meta, error) {
 	if len(b) == 0 {
 		return meta{}, fmt.Errorf("%w: it is empty; is another program gossiping here?", errMeta)
 	}
-	if b[0] != metaVersion {
+	if b[0] != metaVersion && b[0] != zoneVersion {
 		return meta{}, fmt.Errorf("%w: its version is %d, this node knows %d; upgrade the older of the two",
-			errMeta, b[0], metaVersion)
+			errMeta, b[0], zoneVersion)
 	}
 	if len(b) < metaFixed {
 		return meta{}, fmt.Errorf("%w: %d bytes is too short", errMeta, len(b))
@@ -73,7 +79,12 @@ func decodeMeta(b []byte) (meta, error) {
 		}
 		*field.text, rest = string(rest[:size]), rest[size:]
 	}
-	if len(rest) != 0 {
+	if b[0] == zoneVersion {
+		if len(rest) == 0 || len(b) > metaMax {
+			return meta{}, fmt.Errorf("%w: a zone of %d bytes", errMeta, len(rest))
+		}
+		m.member.Zone = string(rest)
+	} else if len(rest) != 0 {
 		return meta{}, fmt.Errorf("%w: %d bytes too many", errMeta, len(rest))
 	}
 	return m, nil

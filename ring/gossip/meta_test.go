@@ -45,7 +45,8 @@ func TestInvalidMetaIsRejected(t *testing.T) {
 		want  string
 	}{
 		{nil, "empty"},
-		{edit(0, 2), "version is 2, this node knows 1"},
+		{edit(0, 3), "version is 3, this node knows 2"},
+		{edit(0, 2), "a zone of 0 bytes"},
 		{edit(1, 0), "state 0"},
 		{edit(1, 4), "state 4"},
 		{edit(11, 0), "field of 0 bytes, want 1 to 120"},

@@ -56,6 +56,13 @@ func (r *roster) setState(state ring.State) {
 	}
 }
 
+func (r *roster) setZone(zone string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.self.Zone = zone
+	r.signalLocked()
+}
+
 // put records a live process. It ignores one that is older than the known process with its ID,
 // because that process has ended and is only not declared dead yet. It reports whether the process
 // is new, has this node's ID, and is newer than this process.

@@ -32,30 +32,31 @@ func decodeSeeds(state []byte) (seeds []seed) {
 }
 
 // checkService returns an error if a target from a dns:/// seed must not be joined, or does not answer.
-func (g *Gossip) checkService(ctx context.Context, t target) error {
+// Otherwise it returns the members that such a target knows.
+func (g *Gossip) checkService(ctx context.Context, t target) ([]memberAddrs, error) {
 	if !t.seed.isService() {
-		return nil
+		return nil, nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	p := &prober{ctx: ctx, to: t.addr}
 	list, err := p.open(g.probeConfig())
 	if err != nil {
-		return g.explain(t, err)
+		return nil, g.explain(t, err)
 	}
 	defer list.Shutdown()
 	if _, err := list.Join([]string{t.addr.String()}); err != nil {
-		return g.explain(t, err)
+		return nil, g.explain(t, err)
 	}
 	members, _ := p.members(g.cfg.Fingerprint)
 	i := slices.IndexFunc(p.seeds, seed.isService)
 	if i < 0 || isIndirect(t.addr, members) || g.sharesSeeds(ctx, t, p.seeds) {
-		return nil
+		return members, nil
 	}
 	err = fmt.Errorf("seed %s (%s): %w, with the seed %q. That is harmless if the DNS record is outdated. "+
 		"To form one cluster with it, add that seed to Join (--join)", t.seed.text, t.addr, errOtherService, p.seeds[i].text)
 	g.log.add(slog.LevelWarn, "skipped an address of a seed", slog.Any("err", err))
-	return err
+	return nil, err
 }
 
 // isIndirect reports whether an address leads to members without being theirs, like that of a load

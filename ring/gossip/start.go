@@ -39,6 +39,7 @@ func start(cfg Config, s testHooks) (_ *Gossip, err error) {
 		return nil, err
 	}
 	cfg.Self.State = ring.Joining
+	cfg.Self.Zone = "" // see SetZone
 	g := &Gossip{
 		cfg:       cfg,
 		log:       newAsyncLog(cfg.Logger, cfg.wireLabel()),

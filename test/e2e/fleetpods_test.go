@@ -27,6 +27,7 @@ type fleet struct {
 	dns    net.PacketConn
 	port   uint16 // for gossip, the same at all instances
 	client *http.Client
+	zones  int // over which new instances are spread; 0 is none
 
 	mu   sync.Mutex
 	pods map[netip.Addr]*daemon
@@ -77,21 +78,31 @@ func (f *fleet) serveDNS() {
 	}
 }
 
-// build compiles the guide's program with the addresses of this test, and a route for its state. The long
+func (f *fleet) build(release string) string { return compile(f.t, f.source(release)) }
+
+// source returns the guide's program with the addresses of this test, and routes for its state. The long
 // timeouts keep a busy machine from causing fallbacks and takeovers.
-func (f *fleet) build(release string) string {
+func (f *fleet) source(release string) string {
 	source := blocksOf(f.t, "go", "cmd/drossel/docs/guides/embedded-cluster.md")[0].text
 	for _, edit := range [][2]string{
-		{`"log"`, `"context"; "encoding/json"; "log"; "net"; "time"`},
+		{`"log"`, `"context"; "encoding/json"; "log"; "net"`},
 		{`"limits.yaml"`, `os.Getenv("POLICY")`},
 		{`"private"`, `"127.0.0.0/8"`},
 		{`":8080"`, `os.Getenv("HTTP")`},
 		{`":7946",`, fmt.Sprintf(`os.Getenv("IP") + ":%d", Peer: os.Getenv("IP") + ":0", Expect: 3,
-			Deadline: 10 * time.Second, FailureTimeout: 2 * time.Second,`, f.port)},
+			Zone: os.Getenv("ZONE"), Deadline: 10 * time.Second, FailureTimeout: 2 * time.Second,`, f.port)},
 		{`hello\n`, release},
 		{`http.NewServeMux()`, `http.NewServeMux()
 			mux.HandleFunc("/state", func(w http.ResponseWriter, _ *http.Request) {
 				json.NewEncoder(w).Encode(limiter.Node().Partitions())
+			})
+			mux.HandleFunc("/status", func(w http.ResponseWriter, _ *http.Request) {
+				json.NewEncoder(w).Encode(limiter.Node().Status())
+			})
+			mux.HandleFunc("/finalize", func(w http.ResponseWriter, r *http.Request) {
+				if _, err := limiter.Node().FinalizeUpgrade(r.Context()); err != nil {
+					http.Error(w, err.Error(), http.StatusConflict)
+				}
 			})`},
 		{`func main() {`, fmt.Sprintf(`func main() {
 			net.DefaultResolver.PreferGo = true
@@ -104,7 +115,7 @@ func (f *fleet) build(release string) string {
 		}
 		source = strings.Replace(source, edit[0], edit[1], 1)
 	}
-	return compile(f.t, source)
+	return source
 }
 
 // fleetPolicy writes the policy file of an image that was built at the given time.
@@ -135,10 +146,14 @@ func (f *fleet) launch(program, policy string) *daemon {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	pid := os.Getpid()
-	ip := netip.AddrFrom4([4]byte{127, byte(200 + len(f.pods)), byte(pid >> 8), byte(pid)})
+	ip := netip.AddrFrom4([4]byte{127, byte(130 + len(f.pods)), byte(pid >> 8), byte(pid)})
 	addr := freeAddress(f.t)
+	zone := ""
+	if f.zones > 0 {
+		zone = fmt.Sprint("zone-", len(f.pods)%f.zones)
+	}
 	p := launch(f.t, command{program: program, env: []string{
-		"IP=" + machine.Loopback(f.t, ip.String()), "HTTP=" + addr, "POLICY=" + policy,
+		"IP=" + machine.Loopback(f.t, ip.String()), "HTTP=" + addr, "POLICY=" + policy, "ZONE=" + zone,
 		fmt.Sprint("DROSSEL_JOIN=dns:///web.test.:", f.port), "DROSSEL_SECRET=0123456789abcdef",
 	}})
 	p.name = netip.AddrPortFrom(ip, f.port).String()

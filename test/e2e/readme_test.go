@@ -157,13 +157,19 @@ func main() {
 // compile builds a program of one file and returns its path.
 func compile(t *testing.T, source string) string {
 	t.Helper()
+	return compileIn(t, repo(t), source)
+}
+
+// compileIn is like compile, with the module in another directory.
+func compileIn(t *testing.T, module, source string) string {
+	t.Helper()
 	dir := t.TempDir()
 	file, program := filepath.Join(dir, "main.go"), filepath.Join(dir, "program")
 	if err := os.WriteFile(file, []byte(source), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	build := exec.Command("go", "build", "-o", program, file)
-	build.Dir = repo(t)
+	build.Dir = module
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

@@ -73,6 +73,7 @@ type product struct {
 	dir   string // for data directories and spools
 
 	running   []*process
+	guests    []*process // as of the last change of members
 	started   int
 	finalized bool
 	strict    node.Strict
@@ -131,7 +132,18 @@ func newProduct(t *testing.T, seq sequence, server *redisServer) *product {
 	return p
 }
 
-func (p *product) via(i int) *process { return p.running[i%len(p.running)] }
+// guestSeats is the number of owners in a sequence with guests.
+const guestSeats = 2
+
+func (p *product) at(i int) *process { return p.running[i%len(p.running)] }
+
+// via returns a process to send a request to: a guest, if there is one.
+func (p *product) via(i int) *process {
+	if len(p.guests) > 0 {
+		return p.guests[i%len(p.guests)]
+	}
+	return p.at(i)
+}
 
 func (p *product) text(c Config) (text string) {
 	defer func() {
@@ -171,7 +183,13 @@ func (p *product) boot() (err error) {
 	if p.seq.Target != onCluster {
 		return p.join()
 	}
-	return p.changeMembers(func() error { return errors.Join(p.join(), p.join(), p.join()) })
+	return p.changeMembers(func() error {
+		err := errors.Join(p.join(), p.join(), p.join())
+		if p.seq.Guests {
+			err = errors.Join(err, p.join())
+		}
+		return err
+	})
 }
 
 // apply makes c the policies of all processes.
@@ -226,10 +244,13 @@ func (p *product) start(pr *process) (err error) {
 	if cfg.Unfinalized = p.seq.Unfinalized && !p.finalized; p.seq.Revisions {
 		cfg.PolicySource.Revision = 0
 	}
+	if p.seq.Guests {
+		cfg.MaxOwners = guestSeats
+	}
 	if has[flood](p.seq) {
 		cfg.TableBytes = floodTableBytes
 	}
-	if has[restart](p.seq) || has[topUp](p.seq) {
+	if (has[restart](p.seq) || has[topUp](p.seq)) && !p.seq.Guests {
 		if pr.store, err = store.Open(p.path(pr.dataDir), discard); err != nil {
 			return err
 		}
@@ -294,7 +315,7 @@ func (p *product) restart(pr *process, export bool) error {
 		return err
 	}
 	next := &process{name: pr.name, dataDir: pr.dataDir}
-	if export {
+	if export && !p.seq.Guests {
 		next.dataDir += "+"
 		var backup bytes.Buffer
 		if _, err := store.Export(p.path(pr.dataDir), &backup); err != nil {
@@ -333,10 +354,20 @@ func (p *product) changeMembers(change func() error) (err error) {
 }
 
 func (p *product) isStable() bool {
-	first, owned := p.via(0).limiter.(*node.Node).Stats(), 0
+	first, owned := p.at(0).limiter.(*node.Node).Stats(), 0
+	members := len(p.running)
+	if p.seq.Guests {
+		members = guestSeats
+	}
+	p.guests = nil
 	for _, pr := range p.running {
 		s := pr.limiter.(*node.Node).Stats()
-		if s.Epoch != first.Epoch || s.Members != len(p.running) || s.LinksUp != len(p.running)-1 {
+		links := members - 1
+		if pr.limiter.(*node.Node).Status().State == "guest" {
+			p.guests = append(p.guests, pr)
+			links = members
+		}
+		if s.Epoch != first.Epoch || s.Members != members || s.LinksUp != links {
 			return false
 		}
 		owned += s.OwnedPartitions

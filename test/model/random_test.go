@@ -38,6 +38,8 @@ func TestRandomSequences(t *testing.T) {
 		{"cluster", onCluster, nil, 60},
 		{"leases", onCluster, []feature{leases, buckets, largeLimits}, 12},
 		{"allowances", onCluster, []feature{allowances, largeLimits}, 20},
+		{"guests", onCluster, []feature{atGuests}, 30},
+		{"guests with leases", onCluster, []feature{atGuests, leases, buckets, largeLimits}, 6},
 		{"failures", onSingle, []feature{attempts, invalidKeys}, 60},
 		{"memory", onMemory, nil, 120},
 		{"redis", onRedis, nil, 60},
@@ -54,6 +56,9 @@ func TestRandomSequences(t *testing.T) {
 				}
 				t.Logf("exploring with -model.seed=%d", first)
 			}
+			if count == 0 {
+				t.Skip("only in a full run")
+			}
 			leased := compareSequences(t, run.target, forced, first, count)
 			if (run.name == "leases" || run.name == "allowances") && count == run.count && leased == 0 && !t.Failed() {
 				t.Error("no check was decided by a lease")
@@ -62,6 +67,9 @@ func TestRandomSequences(t *testing.T) {
 	}
 }
 
+// atGuests sets sequence.Guests. It is never drawn, only forced.
+const atGuests feature = "guests"
+
 // compareSequences runs the sequences of consecutive seeds, and returns how many answers came from
 // a lease.
 func compareSequences(t *testing.T, target target, forced []feature, first, count int) (leased int) {
@@ -69,6 +77,10 @@ func compareSequences(t *testing.T, target target, forced []feature, first, coun
 	var compared, failed, withChoices int
 	for seed := first; seed < first+count && failed < *failures; seed++ {
 		g := generator.Example(seed)
+		if slices.Contains(forced, atGuests) {
+			g.sequence.Guests = true
+			g.sequence.Unfinalized = false
+		}
 		o := h.run(g.sequence)
 		compared, leased = compared+o.compared, leased+o.leased
 		if len(o.choices) > 0 {

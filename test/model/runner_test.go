@@ -279,7 +279,7 @@ func (s leave) run(r *runner) {
 	if len(r.product.running) <= 2 {
 		return
 	}
-	pr := r.product.via(s.Node)
+	pr := r.product.at(s.Node)
 	for waited := 0; pr.isMetering(); waited++ {
 		if waited == 5 { // for an open reservation, which may take minutes
 			return
@@ -304,5 +304,5 @@ func (s restart) run(r *runner) {
 	if r.seq.Target == onNode {
 		r.loseSlots()
 	}
-	r.changeMembers(func() error { return r.product.restart(r.product.via(s.Node), s.Export) })
+	r.changeMembers(func() error { return r.product.restart(r.product.at(s.Node), s.Export) })
 }

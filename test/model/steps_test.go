@@ -28,8 +28,10 @@ type sequence struct {
 	Queues bool
 	// Unfinalized begins as after a rolling upgrade.
 	Unfinalized bool
-	Config      Config
-	Steps       []step
+	// Guests gives a cluster two seats, and sends all requests to the other nodes.
+	Guests bool
+	Config Config
+	Steps  []step
 }
 
 // A step runs one operation against the product and the model.

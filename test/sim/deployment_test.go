@@ -18,7 +18,7 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// A deployment runs a fleet as Kubernetes does. Instances have default timeouts, no disk and a DNS seed.
+// A deployment runs a fleet as Kubernetes does. Instances have the timeouts of the guide, no disk and a DNS seed.
 // Each gets a new name and the lowest free address.
 type deployment struct {
 	*fleet
@@ -46,12 +46,6 @@ type pod struct {
 	stopping         bool
 }
 
-type dnsBehavior struct {
-	lag       time.Duration // answers are this old
-	onlyReady bool          // instances are listed once they have started
-	hidesCut  bool          // the other side of a network partition is not listed
-}
-
 var daily = []bucket.Limit{{Count: 10, Per: 24 * time.Hour, Burst: 10}}
 
 // newDeployment returns a deployment without instances.
@@ -64,7 +58,7 @@ func newDeployment(t testing.TB, seed uint64) *deployment {
 	for i := range 20 {
 		groups = append(groups, &fleetGroup{policy: "daily", key: fmt.Sprint(i), perSec: 2, limits: daily})
 	}
-	d := &deployment{dice: rand.New(rand.NewPCG(seed, 21))}
+	d := &deployment{dice: rand.New(rand.NewPCG(seed, 21)), dns: clusterDNS}
 	d.fleet = newFleet(t, seed, groups, d.configure)
 	t.Cleanup(d.pending.Wait)
 	return d
@@ -73,6 +67,9 @@ func newDeployment(t testing.TB, seed uint64) *deployment {
 func (d *deployment) configure(c *node.Config) {
 	p := d.podsWhere(func(p *pod) bool { return p.name == c.Name })[0]
 	c.Deadline, c.JoinTimeout, c.Forget = 0, 0, 0
+	if d.dns.cache > 0 {
+		c.JoinTimeout = guideJoinTimeout
+	}
 	c.Store = nil
 	c.Gossip = p.addr.String()
 	c.Join = []string{"dns:///web.test:7946"}
@@ -112,8 +109,7 @@ func (m dnsMembership) lists(p *pod) bool {
 	if d.dns.onlyReady && d.get(p.name) == nil || d.dns.hidesCut && d.areApart(m.pod, p) {
 		return false
 	}
-	at := time.Now().Add(-d.dns.lag)
-	return !at.Before(p.created) && (p.deleted.IsZero() || at.Before(p.deleted))
+	return d.dns.lists(m.pod.addr, p.created, p.deleted)
 }
 
 // podsWhere calls is with podsMu held.
@@ -264,7 +260,7 @@ func (d *deployment) roll(old []*pod, r rollout) bool {
 	defer d.pending.Wait()
 	n := len(old)
 	var fresh []*pod
-	for progress := time.Now(); time.Since(progress) < 30*time.Second; time.Sleep(100 * ms) {
+	for progress := time.Now(); time.Since(progress) < 30*time.Second+d.dns.staleness(); time.Sleep(100 * ms) {
 		ready := 0
 		for _, p := range fresh {
 			if m := d.get(p.name); m != nil && m.Ready() == nil {
@@ -353,7 +349,7 @@ func (d *deployment) converge(timeout time.Duration) {
 		if agreeing == len(living) && owned == first.Partitions {
 			return
 		}
-		if time.Since(began) > timeout {
+		if time.Since(began) > timeout+d.dns.staleness() {
 			d.t.Fatalf("after %v, %d of %d instances agree, and own %d partitions; %s has %d members, and %s",
 				timeout, agreeing, len(living), owned, living[0].name, first.Members, living[0].Status().Waits)
 		}

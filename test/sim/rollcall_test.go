@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -8,6 +9,32 @@ import (
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/test/machine"
 )
+
+func firstFounds(c *node.Config) {
+	if strings.HasSuffix(c.Name, "-0") {
+		c.Expect = 1
+	}
+}
+
+// TestLifeSplitIsReported lists an instance that the others cannot reach.
+func TestLifeSplitIsReported(t *testing.T) {
+	machine.SkipRace(t)
+	life(t, "one of three", func(t *testing.T, d *deployment) {
+		pods := append(d.scaleUp(1, nil), d.scaleUp(2, nil)...)
+		wantAfter := func(wait time.Duration, want int) {
+			t.Helper()
+			time.Sleep(wait)
+			if got := d.get(pods[1].name).Stats().UnjoinedAddresses; got != want {
+				t.Errorf("%d unjoined addresses, want %d", got, want)
+			}
+		}
+		d.partition(pods[0])
+		wantAfter(time.Minute, 0)
+		wantAfter(time.Minute, 1)
+		d.partition()
+		wantAfter(20*time.Second, 0)
+	})
+}
 
 // TestLifeRollCallApplies kills one of two instances, both of which have joined a running cluster.
 func TestLifeRollCallApplies(t *testing.T) {
@@ -17,10 +44,15 @@ func TestLifeRollCallApplies(t *testing.T) {
 		release  release
 		dns      dnsBehavior
 		recovers bool
+		warns    bool
 	}{
 		{name: "by default", recovers: true},
+		{name: "with a DNS cache", dns: clusterDNS, recovers: true},
+		{name: "with a DNS cache and Expect", dns: clusterDNS, release: firstFounds, recovers: true},
+		{name: "not if the cache outlasts JoinTimeout", dns: clusterDNS, warns: true,
+			release: func(c *node.Config) { c.JoinTimeout = 0 }},
 		{name: "if DNS lags behind readiness", dns: dnsBehavior{lag: 3 * time.Second}, recovers: true},
-		{name: "not if DNS lists only ready instances", dns: dnsBehavior{onlyReady: true}},
+		{name: "not if DNS lists only ready instances", dns: dnsBehavior{onlyReady: true}, warns: true},
 		{name: "not if disabled", release: func(c *node.Config) { c.DisableRollCall = true }},
 		{name: "not without recovery", release: withoutRecovery},
 		{name: "not with static seeds", release: staticSeeds},
@@ -33,8 +65,12 @@ func TestLifeRollCallApplies(t *testing.T) {
 			pods := d.scaleUp(2, c.release)
 			d.terminate(founder)
 			time.Sleep(4 * time.Second)
+			if got := d.get(pods[1].name).Stats().RollCallUnavailable; got != c.warns {
+				t.Errorf("RollCallUnavailable: %v, want %v", got, c.warns)
+			}
+			time.Sleep(c.dns.cache * 3 / 2) // DNS lists both, and they have looked
 			d.kill(pods[0])
-			time.Sleep(c.dns.lag + 5*time.Second)
+			time.Sleep(c.dns.staleness() + 5*time.Second)
 			if got := d.ownersDecide(pods[1]); got != c.recovers {
 				t.Errorf("recovered: %v, want %v", got, c.recovers)
 			}
@@ -46,6 +82,7 @@ func TestLifeFailClosedReopensAfterHeal(t *testing.T) {
 	const heal = 15 * time.Second
 	r := func(c *node.Config) { c.Heal = heal }
 	life(t, "with only new instances", func(t *testing.T, d *deployment) {
+		d.dns = dnsBehavior{} // Heal counts from the change of DNS
 		pods := append(d.scaleUp(1, r), d.scaleUp(1, r)...)
 		time.Sleep(2 * time.Second)
 		d.kill(pods[0])
@@ -70,7 +107,7 @@ func TestLifePartitionAndDNS(t *testing.T) {
 	machine.SkipRace(t)
 	for name, hides := range map[string]bool{"truthful": false, "hides the other side": true} {
 		life(t, name, func(t *testing.T, d *deployment) {
-			d.dns.hidesCut = hides
+			d.dns = dnsBehavior{hidesCut: hides}
 			pods := append(d.scaleUp(1, nil), d.scaleUp(2, nil)...)
 			time.Sleep(2 * time.Second)
 			d.partition(pods[0])

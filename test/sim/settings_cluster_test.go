@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"iter"
 	"log/slog"
@@ -42,6 +43,7 @@ type settingsCluster struct {
 	network  *mem.Network
 	gossip   roster
 	diskless bool
+	seats    int // 0 is the default
 
 	dirs     map[string]*dataDir
 	running  map[string]*settingsNode
@@ -133,7 +135,7 @@ func (c *settingsCluster) start(names ...string) {
 		}
 		cfg := node.Config{
 			Name: name, Policies: c.policies, Deadline: 200 * time.Millisecond, Ring: ring.Params{Partitions: 23},
-			JoinTimeout: 2 * time.Second, Forget: settingsForget, Heal: settingsHeal, TableBytes: 4 << 20,
+			JoinTimeout: 2 * time.Second, Forget: settingsForget, Heal: settingsHeal, TableBytes: 4 << 20, MaxOwners: c.seats,
 			Connect: func(own transport.Hello, secret []byte) (node.Network, node.Membership) {
 				self := ring.Member{ID: own.ID, Boot: own.Boot, Peer: own.ID, State: ring.Joining}
 				return c.network.Node(own.ID, own, secret), c.gossip.join(self)
@@ -248,11 +250,14 @@ func (c *settingsCluster) isSettled() bool {
 	open := 0
 	for _, n := range c.running {
 		s := n.Stats().Ownership
+		if st := n.Status(); c.seats > 0 && st.State == "guest" && st.Waits == "" {
+			continue
+		}
 		open += s.Open
-		if n.Ready() != nil || s.Authority == 0 || s.Open == 0 || s.Claimed+s.Frozen > 0 {
+		if n.Ready() != nil || s.Authority == 0 || (s.Open == 0 && c.seats == 0) || s.Claimed+s.Frozen > 0 {
 			return false
 		}
-		if n.Status().Members != len(c.running) || len(c.running) > 1 && s.Uncopied > 0 {
+		if n.Status().Members != cmp.Or(c.seats, len(c.running)) || len(c.running) > 1 && s.Uncopied > 0 {
 			return false
 		}
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -33,6 +34,32 @@ func TestSettingsHistories(t *testing.T) {
 	for s := first; s < first+count; s++ {
 		t.Run(fmt.Sprint("seed ", s), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { playHistory(t, s) })
+		})
+	}
+}
+
+// TestSettingsWithGuests moves the seats between the faults, by replacing nodes under new names.
+func TestSettingsWithGuests(t *testing.T) {
+	for i := range uint64(cmp.Or(*fleets, machine.Few(1, 3))) {
+		s := cmp.Or(*seed, 1) + i
+		t.Run(fmt.Sprint("seed ", s), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newSettingsCluster(t)
+				c.diskless = true
+				c.seats = 5
+				h := &history{settingsOracle: newSettingsOracle(c, s, nodeNames(7)...)}
+				for round := range 4 {
+					old := h.some(h.names(), 1)
+					h.start(fmt.Sprint("new-", s, "-", round))
+					h.changeAll(h.ready()...)
+					h.stop(old...)
+					h.disklessFault()
+					h.readAll(h.ready()...)
+					h.changeAll(h.ready()...)
+					h.settle()
+				}
+				h.wantAll()
+			})
 		})
 	}
 }

@@ -127,6 +127,7 @@ func (n *Network) Listen(h transport.Handler) (string, error) {
 		// A client that connects and sends nothing can delay Close for this long.
 		grpc.ConnectionTimeout(2*time.Second),
 		grpc.MaxRecvMsgSize(maxMessage),
+		grpc.ReadBufferSize(n.trust.Load().readBuffer()),
 		grpc.MaxConcurrentStreams(maxStreams),
 		grpc.StaticStreamWindowSize(window), grpc.StaticConnWindowSize(4*window),
 		// Clients ping every 10 s even without streams; the default policy would end the connection for that.
@@ -212,6 +213,8 @@ func (n *Network) Dial(ctx context.Context, addr string) (transport.Peer, error)
 		grpc.WithDefaultCallOptions(grpc.CallContentSubtype(contentSubtype), grpc.MaxCallRecvMsgSize(maxMessage)),
 		grpc.WithStaticStreamWindowSize(window), grpc.WithStaticConnWindowSize(4*window),
 		grpc.WithIdleTimeout(0),
+		grpc.WithContextDialer(connect),
+		grpc.WithReadBufferSize(t.readBuffer()),
 		grpc.WithNoProxy(), // peers are reached directly, regardless of HTTPS_PROXY
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{
 			Time: 10 * time.Second, Timeout: 5 * time.Second, PermitWithoutStream: true,
@@ -243,6 +246,23 @@ func (n *Network) Dial(ctx context.Context, addr string) (transport.Peer, error)
 		return nil, fmt.Errorf("dial peer %s: %w", addr, ctx.Err())
 	}
 	return c, nil
+}
+
+// connectTimeout bounds the TCP handshake alone. The kernel retries it ever more rarely, so after a network
+// partition a new attempt succeeds sooner.
+const connectTimeout = time.Second
+
+func connect(ctx context.Context, addr string) (net.Conn, error) {
+	return (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, "tcp", addr)
+}
+
+// readBuffer returns the size of gRPC's buffer for each connection, of which an owner may have a thousand. TLS
+// buffers whole records itself, so a second large buffer would save no system call.
+func (t *trust) readBuffer() int {
+	if t.encrypts() {
+		return 1 << 10
+	}
+	return 16 << 10
 }
 
 // open opens a stream of the given kind, and performs the client's side of the handshake.

@@ -46,6 +46,7 @@ func OfCluster(examined []node.Examined) Report {
 	f.checkGaps(all)
 	f.checkSecrets(withFacts, len(withFacts) == len(all))
 	for _, m := range withFacts {
+		f.checkDNS(m)
 		f.checkLoad(m)
 		f.checkCapacity(m)
 		f.checkTimeouts(m)

@@ -95,6 +95,8 @@ func (f *policyFlags) prepare(cfg *node.Config) (err error) {
 // newNode creates a node with the policies of the file. If it cannot use them, the node looks for
 // last good policies, and newNode fails only if there are none on disk and no peers to ask.
 func (f *policyFlags) newNode(cfg node.Config) (*node.Node, error) {
+	// Daemons do nothing but checks, of which an owner does a third, so they need more owners than a service.
+	cfg.MaxOwners = 63
 	n, err := node.New(cfg)
 	if err != nil && cfg.Policies != nil { // for example, strict limits without Redis
 		f.fileErr = err

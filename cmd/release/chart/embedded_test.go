@@ -49,6 +49,9 @@ func TestEmbeddedGuide(t *testing.T) {
 	if !headless.Spec.PublishNotReadyAddresses || headless.Spec.ClusterIP != corev1.ClusterIPNone {
 		t.Error("the seed must be a headless Service that lists pods before they are ready")
 	}
+	if labels.Set(headless.Spec.Selector).AsSelector().Matches(labels.Set(deployment.Spec.Selector.MatchLabels)) {
+		t.Error("the seed lists the pods from before Drossel was added, so the first rollout would stall")
+	}
 	env := pod.Spec.Containers[0].Env
 	if !slices.ContainsFunc(env, func(v corev1.EnvVar) bool { return strings.HasPrefix(v.Value, "dns:///"+headless.Name+".") }) {
 		t.Errorf("no variable names the Service %s", headless.Name)

@@ -13,6 +13,12 @@ const (
 	ProtectKey transport.Method = 90
 	// AnnounceHungDisk reports that the sender's disk does not answer.
 	AnnounceHungDisk transport.Method = 91
+	// AskRoutes is a guest's long poll for changes of the routes.
+	AskRoutes transport.Method = 110
+	// AskLineage asks a guest which lineage it follows.
+	AskLineage transport.Method = 111
+	// AskKeyChanges asks a member which API keys and customer records have changed at any owner.
+	AskKeyChanges transport.Method = 112
 	// ReportAllowances reports the tokens that the sender has admitted from allowances, and renews them.
 	ReportAllowances transport.Method = 92
 )

@@ -26,7 +26,7 @@ type Store struct {
 }
 
 var (
-	deleteCall  = cluster.Call[uint64, deleted]{Method: transport.DeleteCells, Slow: true}
+	deleteCall  = cluster.Call[uint64, deleted]{Method: transport.DeleteCells, Slow: true, OwnersOnly: true}
 	addressCall = cluster.Call[cluster.None, []byte]{Method: transport.AskRedisDoor}
 )
 

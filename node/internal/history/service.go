@@ -111,7 +111,11 @@ func (s *Service) attend(gaps ...totals.Gap) error {
 	for _, p := range s.metered() {
 		schemes = append(schemes, schemeOf(p))
 	}
-	return s.store.Attend(s.cl.Name, s.cl.Others(), schemes, gaps...)
+	others := s.cl.Others()
+	if s.cl.View().IsGuest() { // the members record the guests, or the records would grow with the square of the fleet
+		others = s.connected()
+	}
+	return s.store.Attend(s.cl.Name, others, schemes, gaps...)
 }
 
 func (s *Service) serveList(from transport.Hello, q listRequest) (listing, error) {

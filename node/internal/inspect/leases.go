@@ -92,7 +92,7 @@ func (l *Leases) sample(ctx context.Context) (all []leaseReply) {
 	if l.cl.Stage() == cluster.Created {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, cluster.GatherTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cluster.GatherTimeout+l.cl.View().DialTime())
 	defer cancel()
 	var ids []string
 	for _, m := range l.alive() {
@@ -110,11 +110,11 @@ func (l *Leases) ask(ctx context.Context, id string) (leaseReport, error) {
 		return l.report(), nil
 	}
 	link := l.cl.Peers.ByID()[id]
-	if link == nil {
+	if link == nil && !l.cl.Peers.IsRunning(id) {
 		return leaseReport{}, errOutsideRing
 	}
 	r, err := askLeases.Ask(ctx, l.cl.Peers, id, cluster.None{})
-	if errors.Is(err, transport.ErrNotConnected) {
+	if link != nil && errors.Is(err, transport.ErrNotConnected) {
 		_, cause := link.State()
 		err = cmp.Or(cause, err)
 	}

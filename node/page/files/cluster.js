@@ -30,24 +30,27 @@ export function cluster({overview: o, detail: leases, hide}) {
 
 // In a cluster with more nodes than this, the table lists only the nodes that need attention.
 const maxListedNodes = 20;
+const maxRows = 100;
 
 function nodes(o) {
   const self = o.nodes.find(n => n.name === o.asked_at);
   const isShown = n =>
     o.nodes.length <= maxListedNodes ||
     n === self ||
-    n.state !== 'active' ||
+    !['active', 'guest'].includes(n.state) ||
     n.error ||
     n.waits ||
     n.digest !== self?.digest;
   const others = o.nodes.filter(n => !isShown(n));
+  const guests = others.filter(n => n.state === 'guest').length;
+  const shown = o.nodes.filter(isShown);
   const range = field =>
     `${rate(Math.min(...others.map(n => n[field])))} to ${rate(Math.max(...others.map(n => n[field])))}`;
   const reported = cell => n => !n.error && cell(n);
   return section(
     'Nodes',
     `as ${o.asked_at} sees them`,
-    table(o.nodes.filter(isShown), [
+    table(shown.slice(0, maxRows), [
       ['Node', '', n => h('b', {}, n.name)],
       ...(o.nodes.some(n => n.zone) ? [['Zone', '', n => n.zone]] : []),
       [
@@ -64,10 +67,13 @@ function nodes(o) {
       ['Reservations', 'number wide', reported(n => number(n.reservations))],
       ['Policies and version', 'wide state', n => [h('small', {}, n.policies), h('small', {}, n.version)]],
     ]),
+    shown.length > maxRows &&
+      note(`${plural(shown.length - maxRows, 'more node needs', 'more nodes need')} attention.`),
     others.length > 0 &&
       note(
         `${plural(others.length, 'other node is', 'other nodes are')} healthy: ` +
-          `${range('partitions')} partitions, ${range('checks')} checks per second.`,
+          `${range('partitions')} partitions, ${range('checks')} checks per second.` +
+          (guests > 0 ? ` Of these, ${plural(guests, 'is a guest', 'are guests')}, without partitions.` : ''),
       ),
   );
 }

@@ -29,6 +29,8 @@ type Peer struct {
 	Leases Outgoing
 
 	set      *Set
+	isVisit  bool // it carries only calls, whose callers report failures
+	isSlow   bool // the last attempt has taken dialTimeout or more; only dial uses it
 	cancel   context.CancelFunc
 	wake     chan struct{} // signals that there may be something to send
 	tried    chan struct{} // closed after the first connection attempt
@@ -87,7 +89,10 @@ const (
 	// maxFrameCells is how many bytes of counter operations fill a frame.
 	maxFrameCells = 64 << 10
 
-	dialTimeout    = time.Second
+	// An attempt may take dialTimeout, and after one that has timed out, slowDialTimeout. Nodes that are starved
+	// of CPU would otherwise spend all of it on handshakes that they abandon.
+	dialTimeout, slowDialTimeout = time.Second, 10 * time.Second
+
 	minBackoff     = 50 * time.Millisecond
 	maxBackoff     = time.Second
 	refusedBackoff = 10 * time.Second
@@ -100,9 +105,11 @@ const (
 var errTooManyFrames = errors.New("the peer acknowledged more frames than were sent")
 
 // connect returns a peer whose goroutine keeps it connected until it is closed.
-func (s *Set) connect(m ring.Member) *Peer {
+func (s *Set) connect(m ring.Member, isVisit bool) *Peer {
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &Peer{Member: m, set: s, cancel: cancel, wake: make(chan struct{}, 1), tried: make(chan struct{})}
+	p.isVisit = isVisit
+	p.isSlow = isVisit // a thousand may begin at once
 	p.messages.set = s
 	p.Leases = s.cfg.Leases(p)
 	s.connections.Go(func() { p.run(ctx) })
@@ -168,6 +175,9 @@ func (p *Peer) close() {
 // run keeps the peer connected, reconnecting with backoff, until ctx is done.
 func (p *Peer) run(ctx context.Context) {
 	log := p.set.cfg.Logger.With("peer", p.Member.ID, "address", p.Member.Peer)
+	if p.isVisit {
+		log = slog.New(slog.DiscardHandler)
+	}
 	backoff := minBackoff
 	for ctx.Err() == nil {
 		conn, err := p.dial(ctx)
@@ -202,9 +212,14 @@ func (p *Peer) run(ctx context.Context) {
 }
 
 func (p *Peer) dial(ctx context.Context) (transport.Peer, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	timeout, began := dialTimeout, time.Now()
+	if p.isSlow {
+		timeout = slowDialTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	conn, err := p.set.cfg.Dial(ctx, p.Member.Peer)
+	p.isSlow = time.Since(began) >= dialTimeout
 	if err != nil {
 		return nil, err
 	}
@@ -229,7 +244,7 @@ func (p *Peer) serveConn(ctx context.Context, conn transport.Peer) error {
 	p.mu.Unlock()
 	p.version.Store(uint32(conn.Version()))
 	p.boot.Store(conn.Hello().Boot)
-	if hello := p.set.cfg.Hello; hello != nil {
+	if hello := p.set.cfg.Hello; hello != nil && !p.isVisit {
 		hello(conn.Hello())
 	}
 	tickets := &Tickets{peer: p}
@@ -237,7 +252,9 @@ func (p *Peer) serveConn(ctx context.Context, conn transport.Peer) error {
 	p.tickets.Store(tickets)
 	p.rpc.open(conn.Bulk()) // before setState, so that a peer that is up can be called
 	p.setState(up, nil)
-	p.set.cfg.Connected()
+	if !p.isVisit {
+		p.set.cfg.Connected()
+	}
 	var receivers sync.WaitGroup
 	receivers.Go(func() { cancel(p.receive(conn.Checks())) })
 	receivers.Go(func() { cancel(p.rpc.receive(conn.Bulk())) })

@@ -78,7 +78,10 @@ func (h *Holder) Want(owner string, id bucket.ID, t Terms, cost int64, which int
 }
 
 // nodesOf returns the number of nodes that may check a key.
-func nodesOf(cl *cluster.Cluster) int { return len(cl.View().Members) }
+func nodesOf(cl *cluster.Cluster) int {
+	v := cl.View()
+	return max(len(v.Members), v.Fleet)
+}
 
 // Recall returns the allowance of a key, because its owner has asked for it.
 func (h *Holder) Recall(owner string, id bucket.ID) {

@@ -56,7 +56,8 @@ func (c *Client) trackCall(r *Request, life time.Duration) {
 func (c *Client) fallback(r *Request) transport.Turn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	b, nodes := c.backend(r.ID), int64(max(len(c.cl.View().Members), 1))
+	v := c.cl.View()
+	b, nodes := c.backend(r.ID), int64(max(len(v.Members), v.Fleet, 1))
 	share := (cmp.Or(b.learned.Limit, r.Group.Limits()[0].Burst) + nodes - 1) / nodes
 	if r.Tier > 0 {
 		share -= share / 3

@@ -94,6 +94,13 @@ func (j *Journal) replaceGone(name string) {
 	}
 }
 
+// ForgetGone forgets the removed nodes. Where guests take their seats, nobody has to start them again.
+func (j *Journal) ForgetGone() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.gone = nil
+}
+
 // Describe fills in the nodes, partitions and events of an overview.
 func (j *Journal) Describe(o *overview.Overview, nodes []overview.Node, owners []string) {
 	j.Members(o.Time, nodes, owners)

@@ -2,7 +2,9 @@ package routing
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
+	"net"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +12,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/node/ownership"
 	"github.com/drossel-dev/drossel/ring"
+	"github.com/drossel-dev/drossel/ring/gossip"
 )
 
 // The seeds are contacted every maxRejoin. While they do not answer, the pause is a tenth of the
@@ -19,7 +22,17 @@ const minRejoin, maxRejoin = time.Second, 30 * time.Second
 
 // seeds finds other members through Config.Seeds, and tells the ownership protocol when there is nobody
 // left to wait for.
-type seeds struct{ *Router }
+type seeds struct {
+	*Router
+	logged *seedLog
+}
+
+// seedLog keeps a lasting failure from being logged at every attempt.
+type seedLog struct {
+	unpublished bool
+	refusals    int
+	quietUntil  time.Duration
+}
 
 // rejoin keeps asking the seeds until ctx ends. They may start late, and after a network partition
 // nothing else reunites the two sides.
@@ -61,10 +74,26 @@ func (s seeds) ask(ctx context.Context, quiet bool) (found bool) {
 	}
 	_ = s.Joined() // the answers may complete the join
 	if err != nil && others == 0 && !quiet && ctx.Err() == nil {
+		s.logFailure(err)
+	}
+	return others > 0 && (err == nil || s.State() != ring.Joining && !s.partitions.Outcast())
+}
+
+func (s seeds) logFailure(err error) {
+	var dns *net.DNSError
+	switch now := s.cl.Elapsed(); {
+	case errors.Is(err, gossip.ErrClosed), s.State() == ring.Leaving:
+	case errors.As(err, &dns) && dns.IsNotFound && s.hasDNSSeed() && now < s.cfg.JoinTimeout:
+		if !s.logged.unpublished {
+			s.logged.unpublished = true
+			s.cl.Log.Info("waiting for DNS to publish a seed", "name", dns.Name)
+		}
+	case now >= s.logged.quietUntil || refusals(err) > s.logged.refusals:
+		s.logged.quietUntil = now + maxRejoin
+		s.logged.refusals = refusals(err)
 		s.cl.Log.Warn("no seed answered; serving with the members known, and trying again; "+
 			"if other nodes should be up, check Join (--join) and their gossip ports", "error", err)
 	}
-	return others > 0 && (err == nil || s.State() != ring.Joining && !s.partitions.Outcast())
 }
 
 // areComplete reports whether all addresses of the seeds are known. A DNS seed gets JoinTimeout for that,
@@ -74,5 +103,9 @@ func (s seeds) areComplete() bool {
 }
 
 func (r *Router) hasDNSSeed() bool { return slices.ContainsFunc(r.cfg.Seeds, isDNSSeed) }
+
+func (r *Router) hasOnlyDNSSeeds() bool {
+	return r.hasDNSSeed() && !slices.ContainsFunc(r.cfg.Seeds, func(seed string) bool { return !isDNSSeed(seed) })
+}
 
 func isDNSSeed(seed string) bool { return strings.HasPrefix(seed, "dns:") }

@@ -4,9 +4,12 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"slices"
+	"math"
+	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/cespare/xxhash/v2"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/table"
@@ -23,11 +26,15 @@ const (
 	watchTimeout = 400 * time.Millisecond
 	// changeSlots is the size of Watch.changed. Entries that share a slot with a changed one cost a lookup.
 	changeSlots = 1 << 16
+	// allPartitions stands for all partitions of an owner.
+	allPartitions = math.MaxUint32
 )
 
 // The request of askStamps lists partitions, each with its last known stamp. The reply has the current
 // stamp of each, or 0, with the number and the slots of its changes since then. Stamps have 8 bytes, and
 // the rest are uvarints.
+//
+// The stamp of allPartitions sums up those of all partitions that the owner decides for. Release 0.4 answers 0.
 var askStamps = cluster.Call[[]byte, []byte]{Method: transport.AskKeyStamps}
 
 var errStamps = errors.New("malformed list of stamps")
@@ -45,6 +52,17 @@ type Watch struct {
 	changed     atomic.Pointer[[changeSlots]atomic.Int64] // when a change was last reported; nil before the first
 	wantedUntil atomic.Int64                              // on the timer clock
 	wake        clock.Wake
+	journal     journal
+
+	// Only poll uses these.
+	view    *cluster.View
+	owners  map[string]*watchedOwner // according to view
+	relayed position                 // in the informant's journal
+}
+
+type watchedOwner struct {
+	parts []int
+	quiet bool // its last answer had no change
 }
 
 // watched says that Watch.changed has all changes of a partition between since and until.
@@ -58,6 +76,7 @@ type watched struct {
 func NewWatch(cl *cluster.Cluster, owned *table.Table) *Watch {
 	w := &Watch{cl: cl, owned: owned, partitions: make([]watched, cl.Partitions), wake: make(clock.Wake, 1)}
 	askStamps.Handle(&cl.Mux, w.serve)
+	askChanges.Handle(&cl.Mux, w.serveChanges)
 	cl.GoWithPeers(func(ctx context.Context) {
 		clock.PollWhile(ctx, watchInterval, w.wake, func() (more bool) {
 			w.poll(ctx)
@@ -99,7 +118,9 @@ func (w *Watch) serve(_ transport.Hello, request []byte) (reply []byte, _ error)
 		part, known := r.Uvarint(), r.Uint64()
 		var stamp uint64
 		var changed []bucket.ID
-		if part < uint64(len(w.partitions)) && view.Owns(int(part)) && w.cl.MayDecide(int(part), now) {
+		if part == allPartitions {
+			stamp = w.ownedStamp(view, now)
+		} else if part < uint64(len(w.partitions)) && view.Owns(int(part)) && w.cl.MayDecide(int(part), now) {
 			stamp, changed = w.owned.NameChanges(int(part), known)
 		}
 		reply = binary.BigEndian.AppendUint64(reply, stamp)
@@ -111,61 +132,140 @@ func (w *Watch) serve(_ transport.Hello, request []byte) (reply []byte, _ error)
 	return reply, r.Err()
 }
 
+// ownedStamp returns the stamp of allPartitions.
+func (w *Watch) ownedStamp(view *cluster.View, now bucket.Instant) (sum uint64) {
+	if !w.cl.HasAuthority(now) {
+		return 0
+	}
+	for part := range w.partitions {
+		if view.Owns(part) {
+			stamp, _ := w.owned.NameChanges(part, 0)
+			sum += hashStamp(part, stamp)
+		}
+	}
+	return sum
+}
+
+func hashStamp(part int, stamp uint64) uint64 {
+	var b [16]byte
+	binary.LittleEndian.PutUint64(b[:], uint64(part))
+	binary.LittleEndian.PutUint64(b[8:], stamp)
+	return xxhash.Sum64(b[:])
+}
+
 func (w *Watch) poll(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, watchTimeout)
 	defer cancel()
 	view := w.cl.View()
-	cluster.FanOut(view.Names, func(node string) (cluster.None, error) {
-		var parts []int
-		owner := slices.Index(view.Names, node)
-		for part := range w.partitions {
-			if view.Owner(part) == owner {
-				parts = append(parts, part)
+	if view.IsGuest() {
+		w.pollInformant(ctx)
+		return
+	}
+	if view != w.view {
+		w.view = view
+		w.owners = ownersOf(view)
+	}
+	var polls sync.WaitGroup
+	for node, o := range w.owners {
+		polls.Go(func() {
+			if !o.quiet || !w.confirmUnchanged(ctx, node, o.parts) {
+				o.quiet = w.pollOwner(ctx, node, o.parts)
 			}
-		}
-		return cluster.None{}, w.pollOwner(ctx, node, parts)
-	})
+		})
+	}
+	polls.Wait()
 }
 
-func (w *Watch) pollOwner(ctx context.Context, node string, parts []int) (err error) {
-	var request, reply []byte
+func ownersOf(view *cluster.View) map[string]*watchedOwner {
+	owners := make(map[string]*watchedOwner)
+	for part := range view.Route {
+		if i := view.Owner(part); i >= 0 {
+			node := view.Names[i]
+			if owners[node] == nil {
+				owners[node] = new(watchedOwner)
+			}
+			owners[node].parts = append(owners[node].parts, part)
+		}
+	}
+	return owners
+}
+
+func (w *Watch) ask(ctx context.Context, node string, request []byte) ([]byte, error) {
+	if node == w.cl.Name {
+		return w.serve(transport.Hello{}, request)
+	}
+	return askStamps.Ask(ctx, w.cl.Peers, node, request)
+}
+
+func appendQuery(request []byte, part, stamp uint64) []byte {
+	return binary.BigEndian.AppendUint64(binary.AppendUvarint(request, part), stamp)
+}
+
+var queryAll = appendQuery(nil, allPartitions, 0)
+
+// confirmUnchanged asks an owner for one stamp, and reports whether that confirms all its partitions.
+func (w *Watch) confirmUnchanged(ctx context.Context, node string, parts []int) bool {
+	var want uint64
 	for _, part := range parts {
-		request = binary.AppendUvarint(request, uint64(part))
-		request = binary.BigEndian.AppendUint64(request, w.partitions[part].stamp)
+		want += hashStamp(part, w.partitions[part].stamp)
 	}
 	asked := w.cl.Elapsed()
-	if node == w.cl.Name {
-		reply, err = w.serve(transport.Hello{}, request)
-	} else {
-		reply, err = askStamps.Ask(ctx, w.cl.Peers, node, request)
+	reply, err := w.ask(ctx, node, queryAll)
+	if err != nil || len(reply) < 8 || binary.BigEndian.Uint64(reply) != want {
+		return false
 	}
+	for _, part := range parts {
+		w.partitions[part].until.Store(int64(asked))
+	}
+	return true
+}
+
+// pollOwner asks an owner about each partition, and reports whether all are open and unchanged.
+func (w *Watch) pollOwner(ctx context.Context, node string, parts []int) (quiet bool) {
+	var request []byte
+	for _, part := range parts {
+		request = appendQuery(request, uint64(part), w.partitions[part].stamp)
+	}
+	asked := w.cl.Elapsed()
+	reply, err := w.ask(ctx, node, request)
 	if err != nil {
-		return err
+		return false
 	}
+	quiet = true
 	r, now := wire.New(reply, errStamps), int64(w.cl.Elapsed())
 	for _, part := range parts {
 		stamp, changes := r.Uint64(), r.Uvarint()
 		for i := uint64(0); i < changes && r.Err() == nil; i++ {
-			w.markChanged(uint16(r.Uvarint()), now)
+			w.record(event(uint16(r.Uvarint())), now)
 		}
 		if stamp == 0 || r.Err() != nil {
+			quiet = false
 			continue
 		}
 		p := &w.partitions[part]
 		if p.stamp+changes != stamp {
-			p.since.Store(now)
+			w.record(changeSlots+event(part), now)
 		}
+		quiet = quiet && p.stamp == stamp
 		p.stamp = stamp
 		p.until.Store(int64(asked))
 	}
-	return r.End()
+	return quiet
 }
 
-func (w *Watch) markChanged(slot uint16, now int64) {
+// record invalidates the answers that an event concerns, if their lookups began before now.
+func (w *Watch) record(e event, now int64) {
+	w.journal.add(e)
+	if e >= changeSlots {
+		if part := e - changeSlots; part < event(len(w.partitions)) {
+			w.partitions[part].since.Store(now)
+		}
+		return
+	}
 	if w.changed.Load() == nil {
 		w.changed.CompareAndSwap(nil, new([changeSlots]atomic.Int64))
 	}
-	raise(&w.changed.Load()[slot], now)
+	raise(&w.changed.Load()[e], now)
 }
 
 // raise sets v to n unless it is higher.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
 )
 
 // Apply makes text the policies of the whole cluster. name is the file name for messages. Apply
@@ -103,7 +104,7 @@ func (s *Syncer) apply(ctx context.Context, e policy.Edition, set *policy.Set, f
 		return a, err
 	}
 	// Learn the highest revision number and the language level of every peer.
-	s.compareWith(ctx, slices.Collect(s.cfg.Peers.IDs()))
+	s.compareWith(ctx, cluster.Everyone(s.cfg.Peers))
 	if last := s.State().Newest; !force && (last == nil || last.Digest != e.Digest) {
 		if err := s.checkWords(e.Name, set); err != nil {
 			return a, err

@@ -25,6 +25,8 @@ type Config struct {
 	// HighestVersion returns the highest version of any limits that the node has seen: in its policies,
 	// in checks and buckets from other nodes, or on disk.
 	HighestVersion func() uint64
+	// IsGuest, if not nil, reports whether this node owns no buckets, and so takes its version from others.
+	IsGuest func() bool
 	// CaughtUp, unless nil, is called after Use for policies that predate the Syncer, and that
 	// other nodes have therefore had for a while.
 	CaughtUp func()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
 )
 
 // A node that does not support a field or value (a policy.Word) of new policies keeps enforcing its
@@ -151,7 +152,7 @@ func (s *Syncer) checkWords(name string, set *policy.Set) error {
 		return nil
 	}
 	e := &UnknownWordsError{Name: name}
-	for _, id := range slices.Sorted(s.cfg.Peers.IDs()) {
+	for _, id := range cluster.Everyone(s.cfg.Peers) {
 		if m, _ := s.unknownTo(id, set); len(m.Words) > 0 {
 			e.Members = append(e.Members, m)
 		}

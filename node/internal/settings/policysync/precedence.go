@@ -16,6 +16,9 @@ import (
 // absentRounds is how many comparison intervals a disconnected peer is waited for.
 const absentRounds = 3
 
+// guestBatch is how many guests are dialled at once in search of newer limits.
+const guestBatch = 64
+
 // precedence is the state of reclaimPrecedence.
 type precedence struct {
 	superior string // the last peer whose policies outranked this node's; it is asked first
@@ -28,16 +31,23 @@ func (s *Syncer) reclaimPrecedence(ctx context.Context) {
 	highest := s.cfg.HighestVersion()
 	state := s.State()
 	p := &s.precedence
-	if state.limits.All == 0 || highest <= state.version {
+	if state.limits.All == 0 || highest <= state.version || (s.cfg.IsGuest != nil && s.cfg.IsGuest()) {
 		*p = precedence{}
 		return
 	}
 	ids := slices.Collect(s.cfg.Peers.IDs())
 	connected := slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !s.cfg.Peers.IsUp(id) })
-	if slices.Contains(connected, p.superior) && s.findSuperior(ctx, []string{p.superior}) != "" {
+	guests := cluster.Unconnected(s.cfg.Peers)
+	isRunning := slices.Contains(connected, p.superior) || slices.Contains(guests, p.superior)
+	if isRunning && s.findSuperior(ctx, []string{p.superior}) != "" {
 		return
 	}
 	p.superior = s.findSuperior(ctx, connected)
+	for some := range slices.Chunk(guests, guestBatch) {
+		if p.superior == "" {
+			p.superior = s.findSuperior(ctx, some)
+		}
+	}
 	switch {
 	case p.superior != "":
 		p.waited = 0

@@ -69,7 +69,7 @@ func (m *Manager) Blocked() error {
 		return nil
 	}
 	for _, id := range m.cl.View().Members {
-		if m.cl.Peers.IsUp(id) && m.isMember() {
+		if m.cl.Peers.IsUp(id) && m.hasJoined() {
 			return nil
 		}
 	}

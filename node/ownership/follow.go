@@ -1,0 +1,117 @@
+package ownership
+
+import (
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/node/internal/base/seat"
+)
+
+// A guest gets no heartbeats, and copies its routes from an informant. They are only hints, because
+// each owner enforces its own authority.
+
+// routesTTL is how long a guest assumes a quorum after an informant has reported one.
+const routesTTL = 2 * time.Second
+
+// informed is what the informants have reported since this node was last a member.
+type informed struct {
+	seat.Cursor
+	active      bool
+	memberAt    bucket.Instant // when the informant last heard or was a member
+	quorumUntil bucket.Instant
+}
+
+// follows reports whether this node has its routes from an informant.
+func (m *Machine) follows() bool { return m.informed.active && !m.joined }
+
+func (m *Machine) followsQuorum(now bucket.Instant) bool {
+	return m.follows() && now < m.informed.quorumUntil
+}
+
+func (m machineSeat) FollowsQuorum(now bucket.Instant) bool { return m.followsQuorum(now) }
+
+func (m machineSeat) Cursor() seat.Cursor { return m.informed.Cursor }
+
+func (m machineSeat) RoutesSince(now bucket.Instant, since seat.Cursor) (r seat.Routes) {
+	r.Cursor = seat.Cursor{
+		Node: m.self.ID, Incarnation: m.self.Incarnation, Lineage: m.Line(), List: m.list.digest,
+		Claims: m.claimChanges, Quorum: m.Member() && m.hasAuthority(now), Minority: m.isMinority(now),
+	}
+	for _, id := range m.list.members {
+		// Nothing is passed on at second hand, or guests could keep a dead cluster alive for each other.
+		if !m.Member() || m.silent[id] {
+			r.Silent = append(r.Silent, id)
+		}
+	}
+	if !r.Continues(since) {
+		since = seat.Cursor{}
+	}
+	var changes Memory
+	if since.List != r.List || since.Minority != r.Minority {
+		changes.List = m.list
+	}
+	for part := 0; part < len(m.parts) && since.Claims != r.Claims; part++ {
+		if p := &m.parts[part]; p.knownAt > since.Claims {
+			changes.Claims = append(changes.Claims, Held{part, p.known})
+		}
+	}
+	if !changes.List.Empty() || changes.Claims != nil {
+		r.Changes = Append(nil, &changes)
+	}
+	return r
+}
+
+func (m machineSeat) Follow(now bucket.Instant, since seat.Cursor, r seat.Routes) bool {
+	if m.joined || m.seat.steppingDown || m.superseded || !since.Equal(m.informed.Cursor) {
+		return false
+	}
+	if r.Changes != nil {
+		msg, err := Decode(r.Changes)
+		changes, ok := msg.(*Memory)
+		if err != nil || !ok || !m.followList(now, changes.List, r.Quorum) || m.Line() != r.Lineage {
+			return false
+		}
+		for _, h := range changes.Claims {
+			m.learnClaim(now, h.Partition, h.Claim)
+		}
+	}
+	// A node without a quorum may be the one that is cut off, so its view does not replace that of a quorum.
+	if m.list.Empty() || m.joined || m.Line() != r.Lineage || (!r.Quorum && m.followsQuorum(now)) {
+		return false
+	}
+	if r.List != m.list.digest && !r.Quorum { // a roll call needs equal lists
+		m.send(r.Node, &ListIs{m.list})
+	}
+	in := &m.informed
+	if !in.active || !slices.Equal(in.Silent, r.Silent) {
+		m.output.Changed = true
+	}
+	in.active = true
+	in.Cursor = r.Cursor
+	if m.list.Has(r.Node) && !slices.Contains(r.Silent, r.Node) {
+		in.memberAt = now
+	}
+	if r.Quorum {
+		in.quorumUntil = now + bucket.Instant(routesTTL)
+	}
+	m.step(now)
+	return true
+}
+
+// followList adopts the list of an informant, which is empty if it has not changed. Of two lineages without
+// a quorum, all follow the newer, so that they can agree in a roll call.
+func (m *Machine) followList(now bucket.Instant, l List, hasQuorum bool) bool {
+	switch {
+	case l.Empty():
+	case m.list.Empty() && !m.abandoned.list.Empty() && !hasQuorum: // it has given up on that cluster
+		return false
+	case m.list.Empty() || l.lineage == m.list.lineage:
+		m.setList(now, m.list.Union(l))
+	case hasQuorum || (!m.seesQuorum(now) && m.list.lineage.id.Less(l.lineage.id)):
+		m.reset(now, l, "it follows the cluster that was recovered by "+l.lineage.id.ID)
+	default:
+		return false
+	}
+	return true
+}
