@@ -1,5 +1,7 @@
 package llm
 
+import "encoding/binary"
+
 // Limits of a scanner. Longer or deeper data is skipped, since no API reports usage there.
 const (
 	maxPath   = 128 // bytes in a path
@@ -88,7 +90,12 @@ func (s *scanner) write(p []byte) {
 // readString consumes p up to the end of the string or the next backslash, and returns the number
 // of bytes consumed.
 func (s *scanner) readString(p []byte) int {
-	for i, c := range p {
+	i := 0
+	for n := 8; n == 8 && i+8 <= len(p); i += n {
+		n, _ = plainBytes(binary.LittleEndian.Uint64(p[i:]))
+	}
+	for ; i < len(p); i++ {
+		c := p[i]
 		if c != '"' && c != '\\' {
 			continue
 		}

@@ -8,6 +8,8 @@ import (
 // A field is a node in a tree of JSON paths. Arrays do not appear in paths.
 type field struct {
 	children map[string]*field
+	// ends has, for the first letter of each child, a bit for its last. It rules out most names cheaply.
+	ends     [26]uint32
 	anyChild *field // for an object whose names the client chooses
 	// collection is set if a string here refers to a stored object. It is the path segment under which the
 	// provider serves such objects, or one of the constants below.
@@ -31,8 +33,20 @@ func (f *field) child(name []byte) *field {
 	if f.anyChild != nil || len(name) > maxName {
 		return f.anyChild
 	}
+	if first, last, ok := endsOf(name); ok && f.ends[first]&(1<<last) == 0 && bytes.IndexByte(name, '\\') < 0 {
+		return nil
+	}
 	var buf [32]byte
 	return f.children[string(appendFolded(buf[:0], name))]
+}
+
+// endsOf returns the positions in the alphabet of a name's first and last byte, if both are in lower case.
+func endsOf(name []byte) (first, last byte, ok bool) {
+	if len(name) == 0 {
+		return 0, 0, false
+	}
+	first, last = name[0]-'a', name[len(name)-1]-'a'
+	return first, last, max(first, last) < 26
 }
 
 func appendFolded(to, name []byte) []byte {
@@ -79,6 +93,8 @@ func (f *field) nest(subtree *field, names string) *field {
 	}
 	for name := range strings.FieldsSeq(names) {
 		f.children[string(appendFolded(nil, []byte(name)))] = subtree
+		first, last, _ := endsOf([]byte(name))
+		f.ends[first] |= 1 << last
 	}
 	return f
 }

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"strconv"
+	"sync"
 )
 
 // maxBuffered is the size up to which a response keeps its Content-Length, which saves system calls.
@@ -25,6 +26,7 @@ func (e *Exchange) SealResponse(res *http.Response, maySeal func() bool, scratch
 	}
 	seals := maySeal()
 	body := &sealedBody{ReadCloser: res.Body}
+	body.out = *buffers.Get().(*[]byte)
 	body.root = fields
 	body.replace = func(f *field, id string) string {
 		if f.collection == calls && e.CallID == "" {
@@ -47,6 +49,9 @@ func (e *Exchange) SealResponse(res *http.Response, maySeal func() bool, scratch
 		res.Header.Set("Content-Length", strconv.Itoa(body.ready.Len()))
 	}
 }
+
+// buffers saves a rewriter its largest allocation.
+var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
 type sealedBody struct {
 	io.ReadCloser
@@ -74,6 +79,10 @@ func (b *sealedBody) Read(p []byte) (int, error) {
 		}
 	}
 	if b.ready.Len() == 0 {
+		if b.out != nil {
+			buffers.Put(new(b.out))
+			b.out = nil
+		}
 		return 0, b.readErr
 	}
 	return b.ready.Read(p)

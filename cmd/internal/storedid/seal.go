@@ -7,8 +7,10 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"hash"
 	"math/big"
 	"strings"
+	"sync"
 )
 
 // A sealed ID is the provider's prefix, such as "resp_", a marker, and a number. The number's bytes are
@@ -37,7 +39,7 @@ var (
 
 // A Key seals and opens IDs. It is safe for concurrent use.
 type Key struct {
-	mac   [sha256.Size]byte
+	macs  sync.Pool // of hash.Hash; creating one takes longer than using it
 	block cipher.Block
 }
 
@@ -45,11 +47,14 @@ type Key struct {
 func NewKey(secret []byte) *Key {
 	encryption := sha256.Sum256(append([]byte("stored IDs: encryption "), secret...))
 	block, _ := aes.NewCipher(encryption[:]) // it accepts a key of this size
-	return &Key{mac: sha256.Sum256(append([]byte("stored IDs: authentication "), secret...)), block: block}
+	mac := sha256.Sum256(append([]byte("stored IDs: authentication "), secret...))
+	return &Key{macs: sync.Pool{New: func() any { return hmac.New(sha256.New, mac[:]) }}, block: block}
 }
 
 func (k *Key) digest(owner, id string) []byte {
-	h := hmac.New(sha256.New, k.mac[:])
+	h := k.macs.Get().(hash.Hash)
+	defer k.macs.Put(h)
+	h.Reset()
 	h.Write(append(binary.AppendUvarint(nil, uint64(len(owner))), owner+id...))
 	return h.Sum(nil)
 }
