@@ -29,7 +29,8 @@ func foldGuests(members []node.MemberStatus) (shown []node.MemberStatus, summary
 		case isServingGuest(m) && len(policyWarnings(&m)) == 0 && m.Status.Policies == members[self].Status.Policies:
 			healthy++
 		default:
-			if others++; others <= maxGuestRows {
+			others++
+			if others <= maxGuestRows {
 				shown = append(shown, m)
 			}
 		}

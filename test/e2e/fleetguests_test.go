@@ -60,7 +60,8 @@ func TestFleetGainsGuests(t *testing.T) {
 		traffic.Go(func() {
 			pace := time.Tick(2 * time.Millisecond)
 			for n := 0; n < (limit+1)*len(clients) || len(done) == 0; n++ {
-				if <-pace; f.admits(at[n/7%len(at)], clients[n%len(clients)]) {
+				<-pace
+				if f.admits(at[n/7%len(at)], clients[n%len(clients)]) {
 					admitted++
 				}
 			}

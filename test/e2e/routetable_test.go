@@ -63,7 +63,10 @@ func TestRouteTable(t *testing.T) {
 }
 
 func (f frameworks) runRouteTable(t *testing.T) {
-	d := startSwift(t, append(patient, "--policy", file(t, "limits.yaml", routePolicies))...)
+	f.runRouteTableAt(t, startSwift(t, append(patient, "--policy", file(t, "limits.yaml", routePolicies))...))
+}
+
+func (f frameworks) runRouteTableAt(t *testing.T, d *daemon) {
 	program := f.buildGo(t, "./internal/routes")
 	for _, name := range []string{"net/http", "chi", "gin", "echo"} {
 		t.Run(name, func(t *testing.T) { runRouteCases(t, exec.CommandContext(t.Context(), program, name, d.grpc)) })

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -8,12 +9,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/ring"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // A largeRun takes a largeFleet through events under load. It fails if a partition has two deciders, or if
@@ -40,6 +43,16 @@ type eventCost struct {
 	disturbed         time.Time     // the last fallback or gap
 }
 
+func testLargeFleet(t *testing.T, size, partitions int, steps ...func(*largeRun)) {
+	machine.SkipRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		r := newLargeRun(t, cmp.Or(*seed, 1), size, func(c *node.Config) { c.Ring.Partitions = partitions })
+		for _, step := range steps {
+			step(r)
+		}
+	})
+}
+
 // newLargeRun starts a fleet. adjust may be nil.
 func newLargeRun(t *testing.T, seed uint64, size int, adjust func(*node.Config)) *largeRun {
 	r := &largeRun{seed: seed, partitions: ring.DefaultPartitions}
@@ -59,11 +72,7 @@ func newLargeRun(t *testing.T, seed uint64, size int, adjust func(*node.Config))
 	}
 	r.largeFleet = newLargeFleet(t, seed, fleetPolicies(t, r.groups, false))
 	r.adjust = adjust
-	t.Cleanup(func() {
-		r.pending.Wait()
-		r.kill(r.running())
-		r.pending.Wait()
-	})
+	t.Cleanup(r.close)
 	if size == 0 {
 		return r
 	}
@@ -137,7 +146,8 @@ func (r *largeRun) awaitSeats() {
 		all := r.running()
 		first := all[0].Status()
 		i := slices.IndexFunc(all, func(in *instance) bool { return in.Status().Epoch != first.Epoch })
-		if stable++; i >= 0 || first.Epoch != last {
+		stable++
+		if i >= 0 || first.Epoch != last {
 			stable = 0
 		}
 		last = first.Epoch
@@ -185,7 +195,8 @@ func (r *largeRun) watchDeciders(ctx context.Context) {
 	for ctx.Err() == nil {
 		time.Sleep(interval)
 		for part, n := range r.deciders() {
-			if gaps[part] += interval; n > 0 {
+			gaps[part] += interval
+			if n > 0 {
 				gaps[part] = 0
 			}
 			if n > 1 {

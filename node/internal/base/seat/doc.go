@@ -2,5 +2,5 @@
 // ownership protocol, which acts on them. It keeps that interface out of the public package ownership.
 //
 // A node with a seat is a member. All others are guests: they own nothing, cast no vote, and copy their
-// routes from one member, their informant.
+// routes from one member, their informant. The package does not choose them: package routing does.
 package seat
