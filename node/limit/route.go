@@ -38,7 +38,7 @@ func ByHeader(name string) Option {
 	return By(func(r *http.Request) string { return r.Header.Get(name) })
 }
 
-// Named names the limit in headers and reports. All limits in a cluster that have the same name and rate
+// Named names the limit. All limits in a cluster that have the same name and rate
 // share their counts.
 func Named(name string) Option {
 	if name == "" || len(name) > policy.MaxNameBytes {

@@ -133,10 +133,12 @@ func (c *clientCluster) runMiddlewareCases(t *testing.T, d driver, framework str
 				t.Errorf("the error callback was called %v times, want %v", n, tc.Errors)
 			}
 			varies := tc.Varies || tc.Options["count"] != nil || tc.Options["in_flight"] != nil
-			varies = varies || (c.keepsDeniedCharges && len(tc.Inner) > 0)
 			for i, want := range c.inGo[tc.Name] { // empty if -run has left it out
 				if i < len(got) && !got[i].matches(want, varies) {
 					t.Errorf("response %d:\n%s\nbut in Go:\n%s", i+1, got[i], want)
+				}
+				if c.keepsDeniedCharges && len(tc.Inner) > 0 && strings.HasPrefix(string(want), "429") {
+					varies = true
 				}
 			}
 		})

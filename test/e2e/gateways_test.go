@@ -334,3 +334,23 @@ func request(t *testing.T, source, method, url, content string, h http.Header) (
 	}
 	return res, string(body)
 }
+
+// TestGatewaysSkipAStoppedNode lists two nodes, of which the first refuses connections.
+func TestGatewaysSkipAStoppedNode(t *testing.T) {
+	machine.Heavy(t)
+	d := startSwift(t, append(patient, "--policy", file(t, "limits.yaml",
+		`{version: 1, api_keys: {required: true}, policies: {api: {key: [tenant], limits: [{rate: 1/s}]}}}`))...)
+	for name, separator := range map[string]string{"nginx": "; server ", "caddy": " ", "haproxy": "\n    server n2 "} {
+		t.Run(name, func(t *testing.T) {
+			g := gateways[name]
+			machine.Program(t, g.program)
+			at := g.run(t, name, freeAddress(t)+separator+d.http, newBackend(t).addr,
+				"300ms", "50s", "200ms", "50s", "50ms", "50s", "timeout = 1000 --", "timeout = 55000 --")
+			for i := range 6 {
+				if res, _ := request(t, "127.0.0.1", "GET", at+"/a", "", nil); res.StatusCode != http.StatusUnauthorized {
+					t.Errorf("request %d without an API key has status %d", i+1, res.StatusCode)
+				}
+			}
+		})
+	}
+}

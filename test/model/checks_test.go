@@ -51,6 +51,11 @@ func (r *runner) request(c call) Request {
 // askAt tells the model which node gets the next check.
 func (r *runner) askAt(via int) { r.model.uptime = r.model.now.Sub(r.product.via(via).started) }
 
+// noteVerdict lets the model follow a node that may or may not remember a revoked API key.
+func (r *runner) noteVerdict(got policy.Decision) {
+	r.model.knowsOwner = got.DecidedBy != policy.InvalidAPIKey
+}
+
 // missedChange reports whether the policies of a request have changed since some revision, and a node
 // has started after that. It cannot know which policies the original of a repetition had. No node can
 // if just their metering has changed.
@@ -95,6 +100,7 @@ func (s batch) run(r *runner) {
 func (r *runner) checked(label int, req Request, got policy.Decision, err error) {
 	r.followLeases(got)
 	r.allowUnremembered("check", &req, &got)
+	r.noteVerdict(got)
 	want := r.model.Check(req)
 	if r.seq.Config.Policies[0].After {
 		want = anyLimit(want)
@@ -138,6 +144,7 @@ func (s refund) run(r *runner) {
 	if r.allowUnremembered("refund", &req, &got); req.ID == "" {
 		c.refundID = ""
 	}
+	r.noteVerdict(got)
 	r.compare(got, err, anyLimit(r.model.Refund(req, ago, r.model.now.Sub(r.product.via(s.Via).started))))
 }
 

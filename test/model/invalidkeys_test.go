@@ -16,6 +16,7 @@ func (s guess) run(r *runner) {
 	asked := productRequest(req)
 	asked.Attributes["ip"] = s.Address
 	got, err := r.product.via(s.Check.Via).Check(r.ctx, asked)
+	r.noteVerdict(got)
 	if want := r.model.Guard(req, s.Address); !want.Allowed && !req.Exempt {
 		r.compare(got, err, want)
 	} else {

@@ -29,6 +29,7 @@ type Model struct {
 	reservations []*Reservation
 	topUps       map[key][]receipt
 	uptime       time.Duration // of the node that gets the next check
+	knowsOwner   bool          // that node has accepted the API key
 	attempting   bool          // during Attempt
 }
 

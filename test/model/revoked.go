@@ -9,14 +9,16 @@ import (
 // finishWithin is how long the requests of a revoked API key can be refunded and charged.
 const finishWithin = 24 * time.Hour
 
-// formerOwner returns the owner of a key that is valid, or was revoked recently and within a node's uptime.
+// formerOwner returns the owner of a key that is valid, or was revoked recently. A node that has started
+// since then need not know it, but may, from the policies that it has started with.
 func (m *Model) formerOwner(apiKey string, uptime time.Duration) (Identity, bool) {
 	if owner, ok := m.config.APIKeys[apiKey]; ok {
 		return owner, true
 	}
 	for _, rev := range slices.Backward(m.earlier) {
 		if owner, ok := rev.APIKeys[apiKey]; ok {
-			return owner, m.now.Sub(rev.until) < finishWithin && m.now.Sub(rev.until) <= uptime
+			ago := m.now.Sub(rev.until)
+			return owner, ago < finishWithin && (ago < uptime || m.knowsOwner)
 		}
 	}
 	return Identity{}, false

@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -35,8 +37,8 @@ func TestRefundIsNotRetried(t *testing.T) {
 			f.network.Cut(owner, "a")
 			time.AfterFunc(700*time.Millisecond, func() { f.network.Heal(owner, "a") })
 			req.Cost, req.Refund = 3, true
-			if _, err := a.Check(t.Context(), req); err != nil {
-				t.Fatal(err)
+			if _, err := a.Check(t.Context(), req); !errors.Is(err, context.DeadlineExceeded) {
+				t.Fatalf("got %v, want an unconfirmed refund", err)
 			}
 			time.Sleep(5 * time.Second)
 			req.Refund, req.CheckOnly = false, true

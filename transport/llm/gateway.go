@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/headers"
 	"github.com/drossel-dev/drossel/transport/internal/nested"
 )
@@ -53,6 +54,9 @@ func (g *Gateway) Handler(next http.Handler) http.Handler {
 		c, rejected := g.meter.begin(g.Limiter, &g.Options, r)
 		switch {
 		case rejected != nil:
+			if rejected.status == http.StatusTooManyRequests {
+				nested.OuterHTTP(r.Context(), w.Header()).Refund(r.Context(), new(policy.Decision))
+			}
 			rejected.write(w)
 		case c == nil && r.Header.Get("Upgrade") == "" && Classify(r.Method, r.URL.EscapedPath()).Metering != Unknown:
 			hiding := &unmeteredWriter{ResponseWriter: w, outer: limitFields(w.Header())}

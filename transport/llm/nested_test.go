@@ -26,3 +26,19 @@ func TestNested(t *testing.T) {
 		t.Errorf("status %d, %+v, %v", w.Code, g.Stats(), h)
 	}
 }
+
+func TestDeniedCallIsRefundedToMiddleware(t *testing.T) {
+	n := limitedBy(t, "calls: {key: [model], limits: {requests: 1/3650d}}\n  outer: {key: [ip], limits: [{rate: 2/3650d}]}")
+	g := &llm.Gateway{Limiter: n, Options: llm.Options{Policy: "calls"}}
+	app := middleware.New(n, middleware.Options{Policy: "outer"})(g.Handler(new(provider.Provider)))
+	for i, want := range []int{200, 429, 200, 429} {
+		w := httptest.NewRecorder()
+		body := `{"model":"` + "aabc"[i:i+1] + `","messages":[{"role":"user","content":"a"}]}`
+		if app.ServeHTTP(w, httptest.NewRequest(http.MethodPost, chat, strings.NewReader(body))); w.Code != want {
+			t.Errorf("call %d: status %d, want %d", i+1, w.Code, want)
+		}
+	}
+	if err := g.Wait(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}

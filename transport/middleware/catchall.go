@@ -18,7 +18,7 @@ func (l *limiter) noteCatchAll(ctx context.Context, attributes map[string]string
 		return
 	}
 	pattern := attributes[route.Route]
-	if (pattern != "/" && pattern != "/*") || attributes[route.Path] == "" || l.notedCatchAll.Swap(true) {
+	if !route.IsCatchAll(pattern) || attributes[route.Path] == "" || l.notedCatchAll.Swap(true) {
 		return
 	}
 	level := slog.LevelInfo

@@ -146,7 +146,11 @@ func (h *httpBody) withAttributes(attributes map[string]string) map[string]strin
 		all["host"] = headers.Host(*h.host)
 	}
 	if _, isSet := attributes[route.Route]; h.path != nil && !isSet {
-		route.Set(all, *h.path, attributes[route.Pattern])
+		pattern := attributes[route.Pattern]
+		if route.IsCatchAll(pattern) { // the app routes by itself, as if there were no router
+			pattern = ""
+		}
+		route.Set(all, *h.path, pattern)
 	}
 	maps.Copy(all, attributes)
 	delete(all, route.Pattern)

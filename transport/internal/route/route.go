@@ -24,6 +24,9 @@ const (
 // IsAttribute reports whether name is an attribute that this package sets.
 func IsAttribute(name string) bool { return name == Route || name == Path || name == Local }
 
+// IsCatchAll reports whether a pattern may stand for all paths.
+func IsCatchAll(pattern string) bool { return pattern == "/" || pattern == "/*" }
+
 // Set describes a request target. pattern may be "".
 func Set(attributes map[string]string, target, pattern string) {
 	path := policy.Path(target)
