@@ -76,6 +76,7 @@ func (t *Table) Move(part int, to *Table) error {
 	p.holds = moved.holds
 	p.loss = moved.loss
 	p.overrides = moved.overrides
+	to.hasUnsaved[part].Store(true)
 	p.inactive = moved.inactive
 	p.updateReady()
 	to.account(p, 1)

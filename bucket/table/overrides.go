@@ -134,9 +134,13 @@ func (t *Table) SaveEntries() { t.tracksUnsaved = true }
 
 // Unsaved appends the entries of a partition that have changed since the last call.
 func (t *Table) Unsaved(part int, into []Entry) []Entry {
+	if !t.hasUnsaved[part].Load() {
+		return into
+	}
 	p := &t.parts[part]
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	t.hasUnsaved[part].Store(false)
 	if p.overrides == nil {
 		return into
 	}
@@ -218,6 +222,7 @@ func (t *Table) setEntry(p *partition, e Entry, saved bool) error {
 	es.nextExpiry = min(es.nextExpiry, expiryOf(text))
 	if t.tracksUnsaved && !saved {
 		es.unsaved = append(es.unsaved, e.ID)
+		p.changed.hasUnsaved.Store(true)
 	}
 	if p.tracked {
 		p.changed.add(e.ID)

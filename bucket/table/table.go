@@ -39,6 +39,9 @@ type Table struct {
 	changed          atomic.Int64 // partitions whose changeList is not empty
 	tracksUnsaved    bool         // see SaveEntries
 
+	// hasUnsaved is indexed by partition. It lets Unsaved skip the lock of those that have no new entries.
+	hasUnsaved []atomic.Bool
+
 	withheld []func(*Group) bool // indexed by partition, and guarded by its lock
 
 	lending        Lending
@@ -57,10 +60,12 @@ func New(partitions int, maxBytes int64, limits *Limits, lending Lending) (*Tabl
 	}
 	t := &Table{limits: limits, parts: make([]partition, partitions), maxBytes: maxBytes, lending: lending}
 	t.withheld = make([]func(*Group) bool, partitions)
+	t.hasUnsaved = make([]atomic.Bool, partitions)
 	t.refusedAt.Store(neverRefused)
 	lists := make([]changeList, partitions)
 	for i := range t.parts {
 		t.parts[i].epoch, t.parts[i].ready = lending.Epoch, true
+		lists[i].hasUnsaved = &t.hasUnsaved[i]
 		lists[i].all, t.parts[i].changed = &t.changed, &lists[i]
 	}
 	return t, nil

@@ -15,6 +15,8 @@ import (
 type changeList struct {
 	ids []bucket.ID
 	all *atomic.Int64 // counts the lists of the table that are not empty
+
+	hasUnsaved *atomic.Bool // its element of Table.hasUnsaved; a partition has no room for it
 }
 
 func (l *changeList) add(id bucket.ID) {

@@ -2,6 +2,7 @@ package clock
 
 import (
 	"context"
+	"hash/crc32"
 	"time"
 )
 
@@ -18,6 +19,28 @@ func Poll(ctx context.Context, interval time.Duration, do func()) {
 			ticker.Next()
 			do()
 		}
+	}
+}
+
+// PollApart is like Poll. But while do reports that it is busy, the calls leave the common tick for a phase
+// that depends on name. Otherwise all long jobs of all nodes would run at once, and requests would find no
+// free core. interval must divide a second.
+func PollApart(ctx context.Context, interval time.Duration, name string, do func() (busy bool)) {
+	phase := time.Duration(crc32.ChecksumIEEE([]byte(name)))
+	next := time.NewTimer(untilNext(interval))
+	defer next.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-next.C:
+		}
+		begun := time.Now()
+		wait := untilNext(interval)
+		if do() {
+			wait = interval - (time.Duration(begun.Nanosecond())+phase)%interval
+		}
+		next.Reset(wait - time.Since(begun))
 	}
 }
 

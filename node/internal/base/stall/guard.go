@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
 )
 
 // ErrHung is the error of an operation that was abandoned, or was not started because the disk hangs.
@@ -128,18 +130,7 @@ func (g *Guard) run(interval time.Duration, isOverdue func() bool, op func() err
 
 // Watch probes the disk once a second until ctx ends, so that a hang is noticed before a write needs
 // the disk.
-func (g *Guard) Watch(ctx context.Context) {
-	ticker := time.NewTicker(probeInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-			g.probe()
-		}
-	}
-}
+func (g *Guard) Watch(ctx context.Context) { clock.Poll(ctx, probeInterval, g.probe) }
 
 // probe writes and syncs one byte, unless another probe is running. Only its duration matters: the real
 // writes report errors.
