@@ -112,6 +112,29 @@ func TestGuestsApplyRevocationsWithinASecond(t *testing.T) {
 	})
 }
 
+// TestIdleKeyWatchIsCheap has no guests. A stamp for each of the 1,021 partitions would take 27 kB a second.
+func TestIdleKeyWatchIsCheap(t *testing.T) {
+	testLargeFleet(t, 3, 0, func(r *largeRun) {
+		in, ctx := r.running()[0], r.t.Context()
+		if _, err := in.Apply(ctx, "limits", guestPolicies); err != nil {
+			r.t.Fatal(err)
+		}
+		in.SetAPIKeys(ctx, []policy.APIKey{{Hash: policy.HashKey("key"), User: "ann"}})
+		for range 4 {
+			if d, err := in.Check(ctx, policy.Request{Attributes: map[string]string{"api_key": "key"}}); !d.Allowed {
+				r.t.Fatalf("%+v, %v", d, err)
+			}
+			time.Sleep(time.Second)
+		}
+		in.callBytes.Store(0)
+		time.Sleep(time.Second)
+		r.t.Logf("%d bytes of calls a second", in.callBytes.Load())
+		if in.callBytes.Load() > 2000 {
+			r.t.Error("want at most 2,000, most of them for anti-entropy")
+		}
+	})
+}
+
 func TestGuestsConfirmOperatorsChanges(t *testing.T) {
 	withGuests(t, "", func(t *testing.T, r *largeRun, _, guests []*instance) {
 		r.wantViewsOfAll()
