@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -27,6 +28,7 @@ policies:
   direct: {key: [k], consistency: direct, limits: {requests: {quota: 1000/month}}}
   closed: {key: [k], on_unreachable: deny, limits: {requests: {quota: 1000/month}}}
   empty: {key: [k], on_owner_loss: empty, limits: {requests: {quota: 1000/month}}}
+  banning: {key: [k], block_for: 1m, limits: {requests: {quota: 1000/month}}}
   queued: {key: [k], max_wait: 1s, limits: {requests: 6000/min}}
   api: {key: [k], limits: [{quota: 1000/year}]} # as in newBackupFleet
   busy: {key: [k], limits: {requests: 6000/min}}
@@ -350,4 +352,59 @@ func TestRandomAllowances(t *testing.T) {
 	if t.Logf("%d checks were admitted locally, and %d denied", local, denied); local < 500 || denied < 500 {
 		t.Error("too few to show anything")
 	}
+}
+
+// Nodes are added to a fleet with three seats, so that owners step down while guests hold their allowances.
+func TestGuestsHoldAllowances(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t, func(c *node.Config) {
+			c.MaxOwners = 3
+			c.Store = nil
+		})
+		isGuest := func(m *member) bool { return m.Stats().OwnedPartitions == 0 }
+		var joining sync.WaitGroup
+		joining.Go(func() {
+			for i := range 4 {
+				time.Sleep(time.Second)
+				s.start(name(3 + i))
+			}
+		})
+		const keys = 5
+		used, local := int64(0), make(map[*member]int)
+		for ; used < 400; used++ {
+			time.Sleep(25 * ms)
+			nodes := s.ready()
+			m := nodes[int(used)%len(nodes)]
+			for key := range keys {
+				if s.ask(m, "plan", fmt.Sprint(key), policy.Request{}).DecidedBy == policy.Lease && used >= 330 {
+					local[m]++
+				}
+			}
+		}
+		joining.Wait()
+		if !slices.ContainsFunc(s.ready()[:3], isGuest) {
+			t.Error("no owner has stepped down")
+		}
+		for _, m := range s.ready() {
+			if isGuest(m) && local[m] < 40 {
+				t.Errorf("guest %s decided only %d of its last 50 checks", m.name, local[m])
+			}
+		}
+		for key := range keys {
+			s.wantLeft(s.ready()[key], fmt.Sprint(key), shopQuota-used)
+		}
+	})
+}
+
+func TestBanEndsAllowances(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t, nil)
+		holders := s.mustWarm("banning", "ann")
+		s.ask(holders[0], "banning", "ann", policy.Request{Cost: shopQuota - warmed + 1})
+		for _, m := range s.ready() {
+			if d := s.ask(m, "banning", "ann", policy.Request{}); d.Refusal != policy.Banned {
+				t.Errorf("%s: got %+v, want a ban", m.name, d)
+			}
+		}
+	})
 }
