@@ -30,7 +30,8 @@ func issueKey(t *testing.T, n *Node, k policy.APIKey) string {
 }
 
 func refundWithKey(t *testing.T, n *Node, secret string) (policy.Decision, error) {
-	return n.Check(t.Context(), policy.Request{Policy: "api", Attributes: attributes{"api_key": secret}, Refund: true, Ago: time.Second})
+	req := policy.Request{Policy: "api", Attributes: attributes{"api_key": secret}, Refund: true, Ago: time.Second}
+	return n.Check(t.Context(), req)
 }
 
 func TestFinishWithEndedKey(t *testing.T) {
@@ -60,7 +61,8 @@ func TestFinishWithEndedKey(t *testing.T) {
 						t.Errorf("%s: %+v has started something new", tenant, req)
 					}
 				}
-				if r, err := n.Reserve(t.Context(), policy.ReserveRequest{Request: policy.Request{Attributes: late, Costs: token}}); r.Allowed {
+				reserve := policy.ReserveRequest{Request: policy.Request{Attributes: late, Costs: token}}
+				if r, err := n.Reserve(t.Context(), reserve); r.Allowed {
 					t.Errorf("%s: a reservation: %+v, %v", tenant, r, err)
 				}
 				if d, err := refundWithKey(t, n, secret); err != nil || d.Remaining != int64(91+i) {

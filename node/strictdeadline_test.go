@@ -91,7 +91,8 @@ func TestStrictDeadline(t *testing.T) {
 					if name == "several keys" { // the owner of the other one is asked first
 						last += 2 * time.Millisecond
 					}
-					if unconfirmed := req.Refund && !c.byRedis; (err != nil) != unconfirmed || !d.Allowed || d.Degraded == c.byRedis {
+					unconfirmed := req.Refund && !c.byRedis
+					if (err != nil) != unconfirmed || !d.Allowed || d.Degraded == c.byRedis {
 						t.Errorf("%s: %+v, %v", name, d, err)
 					}
 					if took < c.earliest || took > last {

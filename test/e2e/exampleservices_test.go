@@ -81,8 +81,10 @@ func TestExampleServices(t *testing.T) {
 	c.awaitBill(t, "api", requests)
 	c.awaitBill(t, "exports", exports)
 	for tenant := range requests {
-		if plan, credits := c.used(t, "api", tenant), c.used(t, "exports", tenant); plan != requests[tenant] || credits != exports[tenant] {
-			t.Errorf("%s has used %d requests and %d credits, want %d and %d", tenant, plan, credits, requests[tenant], exports[tenant])
+		plan, credits := c.used(t, "api", tenant), c.used(t, "exports", tenant)
+		if plan != requests[tenant] || credits != exports[tenant] {
+			t.Errorf("%s has used %d requests and %d credits, want %d and %d",
+				tenant, plan, credits, requests[tenant], exports[tenant])
 		}
 	}
 	t.Run("roles", func(t *testing.T) { checkBackendRoles(t, c, backend, tokens["check"]) })

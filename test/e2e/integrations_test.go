@@ -67,7 +67,9 @@ func embeddedGo(t *testing.T, policies string) (paidCluster, integration) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { m.Close(context.Background()) })
-	limiter, err := limit.New(limit.Config{File: file(t, "limits.yaml", policies), Cluster: limit.Cluster{Meter: m, Deadline: 20 * time.Second}})
+	limiter, err := limit.New(limit.Config{
+		File: file(t, "limits.yaml", policies), Cluster: limit.Cluster{Meter: m, Deadline: 20 * time.Second},
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,7 +19,9 @@ import (
 )
 
 func main() {
-	frameworks := map[string]func(*limit.Limiter) http.Handler{"net/http": withMux, "chi": withChi, "gin": withGin, "echo": withEcho}
+	frameworks := map[string]func(*limit.Limiter) http.Handler{
+		"net/http": withMux, "chi": withChi, "gin": withGin, "echo": withEcho,
+	}
 	site := http.NewServeMux()
 	site.Handle("/", newLimiter("X-Outer").Handler(frameworks[os.Args[1]](newLimiter("X-Inner"))))
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
