@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -21,18 +22,23 @@ func TestSixtyInstances(t *testing.T) {
 	const size, limit = 60, 3
 	f := newFleet(t)
 	f.zones = 3
-	program, policy := f.build("first"), fleetPolicy(t, limit, time.Now())
+	f.runBy = []string{"nice", "-n", "10"} // otherwise they starve the test, which is their DNS server
+	seats := 31
+	if runtime.NumCPU() < 8 { // the heartbeats of 31 owners alone take about two cores
+		seats = 5
+	}
+	program, policy := f.buildWithSeats(seats), fleetPolicy(t, limit, time.Now())
 	began := time.Now()
 	pods := f.start(size, program, policy)
 	t.Logf("all are ready after %v", time.Since(began))
-	f.awaitOwners(pods, 31)
+	f.awaitOwners(pods, seats)
 	f.wantAdmittedByAll("at the start", pods, fleetClients(1), limit)
 	for batch := range slices.Chunk(pods, 10) {
 		old := slices.Clone(batch)
 		copy(batch, f.start(len(batch), program, policy))
 		f.terminate(old)
 	}
-	f.awaitOwners(pods, 31)
+	f.awaitOwners(pods, seats)
 	f.wantAdmittedByAll("after the rollout", pods, fleetClients(1), 0)
 	f.wantAdmittedByAll("new clients", pods, fleetClients(2), limit)
 }
@@ -45,7 +51,7 @@ func TestFleetGainsGuests(t *testing.T) {
 	f := newFleet(t)
 	f.zones = 3
 	before := compileIn(t, release.Source(t, release.Fourth), f.source("before"))
-	after := compile(t, strings.Replace(f.source("after"), "Expect: 3,", fmt.Sprintf("Expect: 3, MaxOwners: %d,", seats), 1))
+	after := f.buildWithSeats(seats)
 	policy := fleetPolicy(t, limit, time.Now())
 	pods := f.start(size, before, policy)
 	f.awaitOwners(pods, size)
@@ -89,6 +95,10 @@ func TestFleetGainsGuests(t *testing.T) {
 		f.awaitOwners(pods, seats)
 	})
 	f.wantAdmittedByAll("with guests", pods, exhausted, 0)
+}
+
+func (f *fleet) buildWithSeats(seats int) string {
+	return compile(f.t, strings.Replace(f.source("seats"), "Expect: 3,", fmt.Sprintf("Expect: 3, MaxOwners: %d,", seats), 1))
 }
 
 // terminate stops instances together, and waits for them.

@@ -27,7 +27,8 @@ type fleet struct {
 	dns    net.PacketConn
 	port   uint16 // for gossip, the same at all instances
 	client *http.Client
-	zones  int // over which new instances are spread; 0 is none
+	zones  int      // over which new instances are spread; 0 is none
+	runBy  []string // see command.by
 
 	mu   sync.Mutex
 	pods map[netip.Addr]*daemon
@@ -152,7 +153,7 @@ func (f *fleet) launch(program, policy string) *daemon {
 	if f.zones > 0 {
 		zone = fmt.Sprint("zone-", len(f.pods)%f.zones)
 	}
-	p := launch(f.t, command{program: program, env: []string{
+	p := launch(f.t, command{program: program, by: f.runBy, env: []string{
 		"IP=" + machine.Loopback(f.t, ip.String()), "HTTP=" + addr, "POLICY=" + policy, "ZONE=" + zone,
 		fmt.Sprint("DROSSEL_JOIN=dns:///web.test.:", f.port), "DROSSEL_SECRET=0123456789abcdef",
 	}})

@@ -92,7 +92,7 @@ func findOutsiders(
 func (c *rollCaller) awaitWitness(ctx context.Context) {
 	if c.directory != nil && c.router.cfg.JoinTimeout > dnsCacheTime {
 		c.askWitnesses(ctx)
-		_ = clock.Await(ctx, awaitInterval, c.unfiltered.Load) // reportWitness logs a failure
+		_ = clock.Await(ctx, pollPause, c.unfiltered.Load) // reportWitness logs a failure
 	}
 }
 

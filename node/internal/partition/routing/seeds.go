@@ -20,6 +20,10 @@ import (
 // node before they bootstrap a second cluster.
 const minRejoin, maxRejoin = time.Second, 30 * time.Second
 
+// minFleetRejoin replaces minRejoin where there are guests. Among many nodes some address always fails, and if
+// that is from overload, frequent exchanges of long lists sustain it.
+const minFleetRejoin = 15 * time.Second
+
 // seeds finds other members through Config.Seeds, and tells the ownership protocol when there is nobody
 // left to wait for.
 type seeds struct {
@@ -41,6 +45,9 @@ func (s seeds) rejoin(ctx context.Context, found bool) {
 		pause, memberLeft := maxRejoin, s.memberLeft
 		if !found {
 			pause, memberLeft = min(max((s.cl.Elapsed()-since)/10, minRejoin), maxRejoin), nil
+		}
+		if s.cl.View().Fleet > 0 {
+			pause = max(pause, minFleetRejoin)
 		}
 		select {
 		case <-ctx.Done():
