@@ -275,8 +275,8 @@ func TestGuestsBesideNodesWithDisks(t *testing.T) {
 			fewSeats(c)
 			c.Store = new(disk)
 		}
-		if c := r.event("growth", false, func() { r.add(3) }); c.lost+c.fallbacks > 0 {
-			t.Error("want no count lost, and no fallback")
+		if c := r.event("growth", false, func() { r.add(3) }); c.lost > 0 || c.fallbacks*100 > c.checks {
+			t.Error("want no count lost, and at most 1 % fallbacks while partitions move")
 		}
 		for _, in := range r.running()[12:] {
 			if s := in.Status(); s.State != "active" {

@@ -101,11 +101,13 @@ func (r *largeRun) kill(victims []*instance) {
 	}
 }
 
-// roll replaces all instances, newest first, with the defaults of a Deployment: a quarter surges, and a
+// roll replaces all instances with the defaults of a Deployment: a quarter surges, and a
 // quarter may be unavailable. It creates and deletes up to 100 instances a second.
 func (r *largeRun) roll(graceful bool) {
 	const step = 10
 	old, build := r.running(), fmt.Sprint(r.rounds)
+	// After seatFirst, the order of age would stop all owners together. That of the names is random.
+	slices.SortFunc(old, func(a, b *instance) int { return cmp.Compare(a.name, b.name) })
 	n, created := len(old), 0
 	for progress := time.Now(); time.Since(progress) < 2*time.Minute; time.Sleep(100 * ms) {
 		ready := len(r.where(func(in *instance) bool { return in.build == build && in.started }))
