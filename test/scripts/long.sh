@@ -62,7 +62,7 @@ stage_random() {
 	tests -timeout 30m ./ring -rapid.checks=2000
 	step "accounting: random sequences against the reference model"
 	tests -timeout 60m -v -run 'TestRandomSequences/(single|node|memory)' ./test/model -model.explore 20000 | grep -v '^=== '
-	tests -timeout 60m -v -run 'TestRandomSequences/(cluster|leases|redis)' ./test/model -model.explore 2000 | grep -v '^=== '
+	tests -timeout 60m -v -run 'TestRandomSequences/(cluster|leases|allowances|redis)' ./test/model -model.explore 2000 | grep -v '^=== '
 	step "leases: a larger model, a thousand random clusters"
 	tests -timeout 60m -run TestModel ./bucket/lease -lease.deep
 	tests -timeout 60m -run TestRandom -v ./test/sim -seeds 1000 | grep -v '^ *--- PASS\|^=== '

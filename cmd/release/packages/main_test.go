@@ -46,7 +46,7 @@ func input(version string) packages.Input {
 
 func prepare(folder string) (err error) {
 	binary = filepath.Join(folder, "program")
-	build := exec.Command("go", "build", "-ldflags", "-s -w", "-o", binary, "./cmd/drossel")
+	build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", binary, "./cmd/drossel")
 	build.Dir = filepath.Join("..", "..", "..")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux")
 	if out, err := build.CombinedOutput(); err != nil {
