@@ -70,6 +70,8 @@ func (a *account) complete(x *exchange, r *reply, now bucket.Instant) {
 			}
 			a.giveUp(e, wantNone)
 			a.enqueue(e)
+		case x.epoch == 0 && e.intent == wantMore: // the first report only learns the epoch
+			a.enqueue(e)
 		case v.outcome == ended && e.spent == 0 && e.held == 0:
 			a.remove(e)
 		case v.outcome != granted:

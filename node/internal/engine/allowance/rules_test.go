@@ -112,3 +112,16 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func TestRequestsOutlastTheFirstReport(t *testing.T) {
+	w := newWorld(1, []int64{0}, quota(1000))
+	h := w.holders[0]
+	h.epoch = 0
+	if w.granted(h) > 0 {
+		t.Error("the first report is granted an allowance")
+	}
+	w.exchange(h)
+	if !w.check(h).Allowed {
+		t.Error("the second report is granted none")
+	}
+}

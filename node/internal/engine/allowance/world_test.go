@@ -68,6 +68,7 @@ func newWorld(holders int, floors []int64, limits ...bucket.Limit) *world {
 		h.traffic = traffic{busyUntil: 1 << 62, since: 1 << 61, checks: busyChecks}
 		w.holders = append(w.holders, h)
 		w.check(h)
+		h.recall(key)
 		w.exchange(h)
 	}
 	return w
