@@ -119,7 +119,7 @@ stage_e2e() {
 	enable_long_tests
 	step "real processes, and the README's commands"
 	build_node_client
-	tests -timeout 1h -parallel 4 ./test/e2e # the parallel tests mostly wait
+	tests -timeout 1h -parallel 6 ./test/e2e # the parallel tests mostly wait
 }
 
 # check_module runs the static checks in another module: check_module DIRECTORY FLAG...
