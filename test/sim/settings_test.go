@@ -268,3 +268,20 @@ func TestFleetKeepsSettingsOfInstancesThatWereCutOff(t *testing.T) {
 		o.wantAwaited()
 	})
 }
+
+// Two nodes without disks are cut off until the others have removed them. Only they have some settings.
+func TestRemovedNodesReturnTheirSettings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSettingsCluster(t)
+		c.diskless = true
+		o := newSettingsOracle(c, 1, nodeNames(5)...)
+		for _, side := range [][]string{{"n1", "n2"}, {"n3", "n4"}, {"n2", "n5"}} {
+			o.isolate(side...)
+			time.Sleep(settingsForget + 2*time.Second)
+			o.isolate()
+			o.settle()
+			time.Sleep(2 * time.Second)
+			o.wantAll()
+		}
+	})
+}
