@@ -129,8 +129,11 @@ func (g *Guard) run(interval time.Duration, isOverdue func() bool, op func() err
 }
 
 // Watch probes the disk once a second until ctx ends, so that a hang is noticed before a write needs
-// the disk.
-func (g *Guard) Watch(ctx context.Context) { clock.Poll(ctx, probeInterval, g.probe) }
+// the disk. It then removes its file, because a node that is refused must leave its directory unchanged.
+func (g *Guard) Watch(ctx context.Context) {
+	clock.Poll(ctx, probeInterval, g.probe)
+	_ = g.Do(func() error { return os.Remove(filepath.Join(g.Dir, probeName)) }, nil) // it may not exist
+}
 
 // probe writes and syncs one byte, unless another probe is running. Only its duration matters: the real
 // writes report errors.

@@ -1,7 +1,9 @@
 package stall
 
 import (
+	"context"
 	"errors"
+	"os"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -67,5 +69,17 @@ func TestWaitersGiveUpWhenTheDiskHangs(t *testing.T) {
 		waiters.Go(func() { want(6*time.Second, g.Outlast(5*time.Second, op)) })
 		want(time.Second, g.Do(op, nil))
 		waiters.Wait()
+	})
+}
+
+func TestWatchLeavesNoFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := Guard{Dir: t.TempDir(), Timeout: time.Second}
+		ctx, cancel := context.WithTimeout(t.Context(), 3*probeInterval)
+		defer cancel()
+		g.Watch(ctx)
+		if files, err := os.ReadDir(g.Dir); err != nil || len(files) > 0 {
+			t.Errorf("got %v, %v, want an empty directory", files, err)
+		}
 	})
 }
