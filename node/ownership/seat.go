@@ -51,8 +51,12 @@ func (m machineSeat) IsGuest() bool { return m.isGuest() }
 func (m machineSeat) Live(now bucket.Instant) []string { return m.live(now) }
 
 func (m machineSeat) Callers(now bucket.Instant) []string {
-	maps.DeleteFunc(m.seat.callers, func(_ string, at bucket.Instant) bool { return now-at > bucket.Instant(callerTTL) })
+	m.seat.expireCallers(now)
 	return slices.Sorted(maps.Keys(m.seat.callers))
+}
+
+func (s *seating) expireCallers(now bucket.Instant) {
+	maps.DeleteFunc(s.callers, func(_ string, at bucket.Instant) bool { return now-at > bucket.Instant(callerTTL) })
 }
 
 // noteCaller records a request that needs a connection to its sender. Nodes that disagree about the seats,
@@ -61,8 +65,9 @@ func (m *Machine) noteCaller(now bucket.Instant, id string) {
 	if m.list.Has(id) {
 		return
 	}
-	if _, known := m.seat.callers[id]; !known && m.seat.Unconnected > 0 {
-		m.output.Changed = true
+	if _, known := m.seat.callers[id]; !known {
+		m.seat.expireCallers(now)
+		m.output.Changed = m.output.Changed || m.seat.Unconnected > 0
 	}
 	m.seat.callers[id] = now
 }
