@@ -121,13 +121,15 @@ func writeZip(w io.Writer, files []file, at time.Time) error {
 
 // packages builds the .deb and .rpm packages of the Linux programs.
 func (r *release) packages(programs []program, docs []file) error {
-	in := packages.Input{Version: r.version, Time: r.time, Completions: map[string]string{}}
+	in := packages.Input{Version: r.version, Time: r.time, Completions: map[string]string{}, Shared: map[string]string{}}
 	for _, f := range docs {
 		switch shell := strings.TrimPrefix(f.name, "completions/drossel."); {
 		case strings.HasPrefix(f.name, "man/"):
 			in.Manuals = append(in.Manuals, f.path)
 		case shell != f.name && shell != "ps1":
 			in.Completions[shell] = f.path
+		case strings.HasPrefix(f.name, "monitoring/"), strings.HasPrefix(f.name, "test/gateways/"):
+			in.Shared[strings.TrimPrefix(f.name, "test/")] = f.path
 		case f.name == thirdPartyLicences:
 			in.Notices = append(in.Notices, f.path)
 		}
@@ -151,8 +153,14 @@ func (r *release) chart() error {
 	if err != nil {
 		return err
 	}
+	monitoring, err := monitoringFiles(r.source)
+	if err != nil {
+		return err
+	}
+	// In the repository, these are symbolic links.
+	all = slices.DeleteFunc(all, func(f file) bool { return strings.HasPrefix(f.name, "monitoring/") })
 	var files []file
-	for _, f := range all {
+	for _, f := range append(all, monitoring...) {
 		if strings.HasSuffix(f.name, ".go") || strings.HasPrefix(f.name, "testdata/") || f.name == ".helmignore" {
 			continue
 		}

@@ -72,10 +72,11 @@ func (r *release) docFiles(ctx context.Context) ([]file, error) {
 		return nil, err
 	}
 	docs = append(docs, gateways...)
-	monitoring := []string{"alerts.yaml", "dashboards/platform.json", "dashboards/product.json", "dashboards/business.json"}
-	for _, name := range monitoring {
-		docs = append(docs, file{name: "monitoring/" + name, path: filepath.Join(r.source, "node", "metrics", name)})
+	monitoring, err := monitoringFiles(r.source)
+	if err != nil {
+		return nil, err
 	}
+	docs = append(docs, monitoring...)
 	for shell, suffix := range map[string]string{"bash": "bash", "zsh": "zsh", "fish": "fish", "powershell": "ps1"} {
 		script, err := output(ctx, r.work, path, "completion", shell)
 		if err != nil {
@@ -104,6 +105,16 @@ func (r *release) docFiles(ctx context.Context) ([]file, error) {
 	}
 	slices.SortFunc(docs, func(a, b file) int { return strings.Compare(a.name, b.name) })
 	return docs, err
+}
+
+// monitoringFiles returns the alert rules and the dashboards in a checkout.
+func monitoringFiles(source string) ([]file, error) {
+	dir := filepath.Join(source, "node", "metrics")
+	files, err := filesIn(filepath.Join(dir, "dashboards"))
+	for i := range files {
+		files[i].name = "monitoring/dashboards/" + files[i].name
+	}
+	return append(files, file{name: "monitoring/alerts.yaml", path: filepath.Join(dir, "alerts.yaml")}), err
 }
 
 // gatewayFiles returns the gateway configurations in a checkout. They keep their paths, so that the

@@ -20,6 +20,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/layout"
 	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/validate"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const version = "v0.0.0-test.1"
@@ -67,6 +69,23 @@ func TestRelease(t *testing.T) {
 			}
 		}
 		limits(t, func(args ...string) *exec.Cmd { return exec.Command(filepath.Join(in, "drossel"), args...) })
+	})
+	t.Run("monitoring", func(t *testing.T) {
+		folder := t.TempDir()
+		unpack(t, filepath.Join(out, "drossel_0.0.0-test.1_chart.tgz"), folder)
+		machine.Program(t, "dpkg-deb")
+		debs, _ := filepath.Glob(filepath.Join(out, "*_"+here.arch+".deb"))
+		if said, err := exec.Command("dpkg-deb", "--extract", debs[0], folder).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, said)
+		}
+		for _, name := range []string{
+			"drossel/monitoring/alerts.yaml", "drossel/monitoring/dashboards/product.json", "usr/share/drossel/gateways/envoy.yaml",
+			"usr/share/drossel/monitoring/alerts.yaml", "usr/share/drossel/monitoring/dashboards/product.json",
+		} {
+			if len(read(t, folder, name)) < 100 {
+				t.Errorf("%s is nearly empty", name)
+			}
+		}
 	})
 	t.Run("npm", func(t *testing.T) { testNPMPackage(t, filepath.Join(out, "drossel_0.0.0-test.1_npm.tgz")) })
 	t.Run("wheel", func(t *testing.T) { testWheel(t, filepath.Join(out, "drossel-0.0.0.dev0+test.1-py3-none-any.whl")) })

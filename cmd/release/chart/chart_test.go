@@ -338,7 +338,7 @@ func TestEveryValue(t *testing.T) {
 	some := &corev1.Secret{Data: map[string][]byte{"secret": []byte("s"), "admin-token": []byte("t")}} // else it is another each time
 	some.Name = "drossel-keys"
 	bases := map[string]map[string]string{}
-	for _, values := range append(more, every(t)) {
+	for _, values := range append(more, every(t), withMonitoring) {
 		if bases[values], err = texts(t, values, some); err != nil {
 			t.Fatal(err)
 		}

@@ -105,6 +105,13 @@ metrics:
     interval: 30s
     tokenSecret: {name: "", key: token} # the README shows how to create it
     tlsConfig: {}
+  # The alert rules and the dashboards cover all clusters that a Prometheus scrapes, so enable them in one release.
+  prometheusRule:
+    enabled: false
+    labels: {} # the labels by which your Prometheus selects it
+  dashboards: # a ConfigMap for Grafana's sidecar
+    enabled: false
+    labels: {} # the labels by which the sidecar selects it. Default: grafana_dashboard: "1"
 
 podDisruptionBudget:
   enabled: true

@@ -105,6 +105,9 @@ func (s *stage) contents(in Input) func() []*content {
 	for _, path := range in.Notices {
 		add(files.TypeFile, "", path, "/usr/share/doc/drossel/"+filepath.Base(path), 0o644)
 	}
+	for _, name := range slices.Sorted(maps.Keys(in.Shared)) {
+		add(files.TypeFile, "", in.Shared[name], "/usr/share/drossel/"+name, 0o644)
+	}
 	for _, path := range in.Manuals {
 		section := strings.TrimPrefix(filepath.Ext(path), ".")
 		add(files.TypeFile, "", s.manual(path), "/usr/share/man/man"+section+"/"+filepath.Base(path)+".gz", 0o644)

@@ -1,0 +1,1 @@
+../../../../node/metrics/alerts.yaml
