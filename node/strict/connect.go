@@ -25,16 +25,16 @@ const (
 )
 
 // watch establishes the first connection, probes the endpoint whenever its circuit breaker is
-// half-open, and replaces stale connections. It returns when ctx ends.
+// half-open, replaces stale connections, and announces the cluster. It returns when ctx ends.
 func (e *endpoint) watch(ctx context.Context) {
-	var retiring sync.WaitGroup
-	defer retiring.Wait()
+	var background sync.WaitGroup
+	defer background.Wait()
 	e.connect(ctx)
-	var attempted time.Time
+	var attempted, announced time.Time
 	for sleep(ctx, probeInterval) {
 		if e.stale.Load() && time.Since(attempted) >= reconnectInterval {
 			if old := e.reconnect(ctx); old != nil {
-				retiring.Go(func() {
+				background.Go(func() {
 					sleep(ctx, retireDelay)
 					old.Close()
 				})
@@ -43,6 +43,10 @@ func (e *endpoint) watch(ctx context.Context) {
 		}
 		if e.breaker.State() == gobreaker.StateHalfOpen {
 			e.probe(ctx)
+		}
+		if time.Since(announced) >= announceInterval && e.fingerprint.Load() != nil {
+			announced = time.Now()
+			background.Go(func() { e.announce(ctx) })
 		}
 	}
 }
@@ -130,8 +134,8 @@ func (e *endpoint) testWrite(ctx context.Context, c rueidis.Client) error {
 	return c.Do(ctx, c.B().Set().Key(redis.ProbeKey).Value("1").Ex(time.Minute).Build()).Error()
 }
 
-// dial returns a connected client.
-func dial(option rueidis.ClientOption) (rueidis.Client, error) {
+// dialServer returns a client of a server, a cluster or sentinels.
+func dialServer(option rueidis.ClientOption) (rueidis.Client, error) {
 	var failure error
 	for _, login := range sentinelLogins(&option) {
 		option.Sentinel.Username, option.Sentinel.Password = login.user, login.password

@@ -34,6 +34,8 @@ type endpoint struct {
 	// maxTimeout is the longest timeout of any call so far, in nanoseconds. Probes get at least as
 	// long.
 	maxTimeout atomic.Int64
+	// fingerprint is nil until Client.Announce is called.
+	fingerprint atomic.Pointer[string]
 }
 
 const (

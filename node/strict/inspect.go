@@ -26,6 +26,9 @@ type Inspection struct {
 	// error.
 	Ahead time.Duration `json:"ahead_ns"`
 	Doubt time.Duration `json:"doubt_ns"`
+	// OtherSecrets is the number of other secrets with which clusters have used the server within an
+	// hour. Those clusters count separately. It is 0 unless Announce was called.
+	OtherSecrets int `json:"other_secrets,omitempty"`
 	// InfoError is set if the INFO command failed. The fields below come from INFO.
 	InfoError string `json:"info_error,omitempty"`
 	// Process is the server's run_id, which identifies it under any address. For a cluster it is
@@ -113,6 +116,11 @@ func (e *endpoint) inspectOpen(ctx context.Context) (found Inspection, err error
 	if found, err = inspectClock(ctx, *c); err != nil {
 		e.noteFailure(c, err)
 		return found, err
+	}
+	found.OtherSecrets = e.announce(ctx)
+	if _, isProxy := (*c).(proxyClient); isProxy {
+		found.InfoError = "it is a proxy"
+		return found, nil
 	}
 	for _, node := range (*c).Nodes() {
 		text, err := node.Do(ctx, node.B().Info().Build()).ToString()

@@ -158,6 +158,10 @@ func (f *findings) checkRedis(node string, r strict.Inspection) {
 		add(Note, fmt.Sprintf("does not report whether it evicts keys (%s)", r.InfoError),
 			"Allow its user to run INFO, or check manually that maxmemory-policy is noeviction.")
 	}
+	if r.OtherSecrets > 0 {
+		add(Note, "was also used by a cluster with another secret in the last hour, which counts its strict limits separately",
+			"If the clusters should share a quota, as regions do, give them the same --secret-file.")
+	}
 	f.checkClock(node, "The clock of Redis "+r.Server, "that of the node", r.Ahead, r.Doubt)
 }
 
