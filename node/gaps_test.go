@@ -73,15 +73,15 @@ func TestGapsAcrossNodes(t *testing.T) {
 			b.CheckBatch(ctx, []policy.Request{requestAt("/chat", "tier", "premium")})
 			b.CheckTogether(ctx, []policy.Request{requestAt("/", "tier", "premum")})
 		}
-		facts := want("tier free", "tier premum", "chat in_flight", "chat unit output_tokens", "login attribute email",
-			"tenant attribute org")
+		facts := want("tier premum", "chat in_flight", "chat unit output_tokens", "login attribute email",
+			"tier free", "tenant attribute org")
 		if !strings.Contains(facts, `"ip", "mail", "route", "tier"`) || strings.Contains(facts, "example.com") ||
-			strings.Count(facts, "true") != 1 {
-			t.Errorf("want the names of the attributes, no values, and one tier that may be intended:\n%s", facts)
+			strings.Count(facts, "true") != 2 {
+			t.Errorf("want the names of the attributes, no values, and a tier and an idle policy that may be intended:\n%s", facts)
 		}
 		check(t, a, requestAt("/login", "email", "ann@example.com", "org", "acme"))
 		reserveAndSettleAt(t, a, requestAt("/chat"), map[string]int64{"output_tokens": 5})
-		want("tier free", "tier premum")
+		want("tier premum", "tier free")
 	})
 }
 

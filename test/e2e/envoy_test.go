@@ -22,7 +22,10 @@ import (
 // envoys are the configurations that a real Envoy runs.
 var envoys = []string{"envoy", "istio"}
 
-// runEnvoy starts Envoy with one of envoys, and returns its URL. It waits for nodes as long as the test does.
+// envoyAuthz is the configuration that asks a node's HTTP address.
+const envoyAuthz = "ext_authz"
+
+// runEnvoy starts Envoy with a configuration, and returns its URL. It waits for nodes as long as the test does.
 func runEnvoy(t *testing.T, name, service string, nodes []string, oldnew ...string) string {
 	t.Helper()
 	machine.Program(t, "envoy")
@@ -44,6 +47,10 @@ func runEnvoy(t *testing.T, name, service string, nodes []string, oldnew ...stri
 		}
 		return []string{"--config-yaml", text, "--concurrency", "1", "--disable-hot-restart", "--log-level", "warn"}
 	}}
+	if name == envoyAuthz {
+		g.files[0] = "envoy-authz.yaml"
+		oldnew = append(oldnew, socket("127.0.0.1:7080"), socket(nodes[0]))
+	}
 	return g.run(t, name, "", service, append(oldnew, "0.300s", "50s", "0.250s", "50s", "timeout: 1s", "timeout: 50s")...)
 }
 
@@ -191,13 +198,16 @@ func TestEnvoyDuringRestart(t *testing.T) {
 	nodes = append(nodes, start(t, args...))
 	agreed(t, nodes...)
 	service := newBackend(t)
-	at := runEnvoy(t, "envoy", service.addr, []string{nodes[0].grpc, nodes[1].grpc, nodes[2].grpc})
+	var urls []string
+	for _, name := range envoys {
+		urls = append(urls, runEnvoy(t, name, service.addr, []string{nodes[0].grpc, nodes[1].grpc, nodes[2].grpc}))
+	}
 	const routes = 10
 	sent := 0
 	burst := func() {
 		var wg sync.WaitGroup
 		for route := range routes {
-			wg.Go(func() { countAdmitted(t, 3, "127.0.0.1", fmt.Sprint(at, "/", route), nil) })
+			wg.Go(func() { countAdmitted(t, 3, "127.0.0.1", fmt.Sprint(urls[route%len(urls)], "/", route), nil) })
 		}
 		wg.Wait()
 		sent += 3 * routes

@@ -55,7 +55,7 @@ func TestStartersAtGateways(t *testing.T) {
 		text = regexp.MustCompile(`(rate: \w+)/(s|min)`).ReplaceAllString(text, "$1/d") // nothing refills during the test
 		text = strings.Replace(text, "# api_keys: {}", "api_keys: {keys: ["+strings.Join(keys, ", ")+"]}", 1)
 		flag := regexp.MustCompile(`--auth-attribute \S+`).FindString(text)
-		for _, name := range slices.Concat(slices.Sorted(maps.Keys(gateways)), envoys) {
+		for _, name := range slices.Concat(slices.Sorted(maps.Keys(gateways)), envoys, []string{envoyAuthz}) {
 			t.Run(starter+" at "+name, func(t *testing.T) {
 				d := start(t, append(strings.Fields(flag), "--policy", file(t, "limits.yaml", text))...)
 				at := runAnyGateway(t, name, d, service.addr)
@@ -67,10 +67,12 @@ func TestStartersAtGateways(t *testing.T) {
 					if got := countAdmitted(t, c.sent, machine.Loopback(t, fmt.Sprint("127.0.7.", i+1)), at+c.path, h); got != c.want {
 						t.Errorf("%s: %d of %d admitted, want %d", c.name, got, c.sent, c.want)
 					}
-				}
-				res, report := request(t, "127.0.0.1", "GET", "http://"+d.http+"/v1/doctor", "", nil)
-				if res.StatusCode != http.StatusOK || strings.Contains(report, `"traffic"`) {
-					t.Errorf("want no limit that does not apply: %d %s", res.StatusCode, report)
+					if i > 0 && i < len(cases)-1 { // after the first case, most policies are still idle
+						continue
+					}
+					if found := trafficFindings(t, d); found != "" {
+						t.Errorf("%s: want no limit that does not apply: %s", c.name, found)
+					}
 				}
 			})
 		}
@@ -79,6 +81,9 @@ func TestStartersAtGateways(t *testing.T) {
 
 func runAnyGateway(t *testing.T, name string, d *daemon, service string) string {
 	t.Helper()
+	if name == envoyAuthz {
+		return runEnvoy(t, name, service, []string{d.http})
+	}
 	g, ok := gateways[name]
 	if !ok {
 		return runEnvoy(t, name, service, []string{d.grpc})

@@ -33,6 +33,17 @@ spec:
               envoy_grpc:
                 cluster_name: outbound|7070||drossel.default.svc.cluster.local
                 authority: drossel.default.svc.cluster.local
+              # Ask another node if one is stopping or starting. A call that timed out is not repeated.
+              retry_policy:
+                retry_on: connect-failure,refused-stream,reset-before-request,unavailable
+                num_retries: 3
+                # Envoy also uses max_interval as the timeout of each attempt, so keep it equal to timeout.
+                retry_back_off: {base_interval: 0.001s, max_interval: 0.300s}
+                host_selection_retry_max_attempts: 5
+                retry_host_predicate:
+                - name: envoy.retry_host_predicates.previous_hosts
+                  typed_config:
+                    "@type": type.googleapis.com/envoy.extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate
               # The access token from drossel token new. Without it, requests pass without limits.
               # initial_metadata: [{key: authorization, value: Bearer drossel_...}]
   - applyTo: VIRTUAL_HOST

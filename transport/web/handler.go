@@ -255,8 +255,12 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routeMux) {
 	if cfg.Tokens != nil {
 		s.tokens(mux, cfg.Tokens)
 	}
-	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
-		writeError(w, http.StatusNotFound, "not_found", "no such path: checks go to POST /v1/check")
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		message := "no such path: checks go to POST /v1/check"
+		if cfg.Auth != nil && strings.HasPrefix(r.URL.Path, "/v1/auth/") {
+			message += "; for Envoy's ext_authz, set path_prefix to /v1/auth?wait=0&path="
+		}
+		writeError(w, http.StatusNotFound, "not_found", message)
 	})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if overrides != nil && strings.HasPrefix(r.URL.EscapedPath(), limitsPath) {

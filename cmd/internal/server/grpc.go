@@ -56,7 +56,7 @@ func (o *Options) newGRPCServer(hook door.Authenticate) *grpc.Server {
 
 // setUpGRPC creates the server for --grpc.
 func (o *Options) setUpGRPC(ls *listeners, n *node.Node) {
-	ls.grpc = o.newGRPCServer(ls.traces.Hook(ls.shares.hook(o.access.hook(ls.grpcAddr))))
+	ls.grpc = o.newGRPCServer(ls.traces.Hook(ls.shares.hook(ls.gateways.Hook(o.access.hook(ls.grpcAddr)))))
 	if lim := ls.limiter(door.GRPC, n); lim != nil {
 		api.RegisterLending(ls.grpc, lim, access.Lender(n), o.node.Logger)
 	}
@@ -66,7 +66,8 @@ func (o *Options) setUpGRPC(ls *listeners, n *node.Node) {
 	api.RegisterLimits(ls.grpc, n, o.node.Logger)
 	api.RegisterResetter(ls.grpc, access.Resetter(n, n), o.node.Logger)
 	if lim := ls.limiter(door.Envoy, n); lim != nil {
-		envoy.Register(ls.envoyOld.wrap(ls.grpc), lim, envoy.Options{Headers: ls.envoyStyles, Logger: o.node.Logger})
+		service := envoy.New(lim, envoy.Options{Headers: ls.envoyStyles, Logger: o.node.Logger})
+		ls.gateways.RegisterEnvoy(ls.envoyOld.wrap(ls.grpc), service)
 	}
 	ls.health = append(ls.health, api.RegisterHealth(ls.grpc))
 	api.RegisterReflection(ls.grpc)

@@ -21,7 +21,7 @@ func (o *Options) newHTTPServer(
 	ls *listeners, n *node.Node, strictClient *strict.Client, hook door.Authenticate,
 ) *http.Server {
 	h := web.Handler(ls.limiter(door.HTTP, n), o.webConfig(ls, n, strictClient))
-	s := web.Server(door.Handler(ls.traces.Hook(hook), h), o.node.Logger)
+	s := web.Server(door.Handler(ls.traces.Hook(ls.gateways.Hook(hook)), h), o.node.Logger)
 	if o.access.tls.certs != nil {
 		configureHTTPS(s, o.node.Logger)
 	}
@@ -49,7 +49,7 @@ func (o *Options) webConfig(ls *listeners, n *node.Node, strictClient *strict.Cl
 	cfg.Differences = func() any { return ls.envoyOld.report(n.Name()) }
 	cfg.Reservations = ls.reservations(door.HTTP, n, n)
 	if lim := ls.limiter(door.Auth, n); lim != nil {
-		cfg.Auth = o.auth.config(lim, ls.styles)
+		cfg.Auth = o.auth.config(limiterWithPolicies{ls.gateways.Auth(lim), n}, ls.styles)
 	}
 	return cfg
 }

@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/health"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/gatewaywatch"
 	"github.com/drossel-dev/drossel/cmd/internal/llmproxy"
 	"github.com/drossel-dev/drossel/cmd/internal/traces"
 	"github.com/drossel-dev/drossel/node"
@@ -51,6 +52,7 @@ type listeners struct {
 	counts              metrics.Doors  // has an entry for each enabled API
 	styles, envoyStyles []headers.Style
 	shares              *shares
+	gateways            gatewaywatch.Watcher
 	envoyOld            *envoyOld      // nil without --envoy-old
 	traces              *traces.Traces // nil if tracing is disabled
 }
@@ -98,6 +100,7 @@ func (o *Options) listen(n *node.Node, strictClient *strict.Client) (*listeners,
 	ls := &listeners{
 		failed: make(chan error, 8), counts: metrics.Doors{}, shares: newShares(o.connections, o.node.Logger),
 	}
+	ls.gateways.Policies = n.Policies
 	ls.shares.waiting.queues = door.QueuesOf(n)
 	ls.styles, _ = headers.ParseStyles(o.headers) // validateListeners has checked them
 	ls.envoyStyles, _ = headers.ParseStyles(o.envoyHeaders)

@@ -8,9 +8,11 @@ import (
 	"io"
 	"log/slog"
 
+	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/logflood"
+	"github.com/drossel-dev/drossel/node/overview"
 	"github.com/drossel-dev/drossel/node/store"
 	"github.com/drossel-dev/drossel/node/strict"
 )
@@ -59,6 +61,8 @@ func (o *Options) Run(ctx context.Context, stdout, stderr io.Writer) error {
 		o.node.Strict = strictClient
 	}
 	o.node.HostFacts = o.hostFacts(strictClient)
+	var ls *listeners // set before the node starts
+	o.node.ListenerGaps = func(policies *policy.Set) []overview.Gap { return o.listenerGaps(ls, policies) }
 	out := stdout
 	var closeMeter func()
 	if o.node.Meter, closeMeter, err = o.metering.open(o.dataDir, out, o.node.Logger); err != nil {
@@ -87,7 +91,7 @@ func (o *Options) Run(ctx context.Context, stdout, stderr io.Writer) error {
 	defer stopWatching()
 	// Listen before the node starts, so that a port conflict is found before the cluster relies on
 	// this node, and so that health checks are answered. Checks are refused until it has started.
-	ls, err := o.listen(n, strictClient)
+	ls, err = o.listen(n, strictClient)
 	if err != nil {
 		return cli.Unknown(err)
 	}

@@ -2,8 +2,8 @@ package inspect
 
 import (
 	"context"
-	"slices"
 
+	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/base/clock"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/engine/coverage"
@@ -23,10 +23,16 @@ type Gaps struct {
 	rules *rules.Active
 }
 
-// NewGaps returns a Gaps, keeps w sampling, and serves its evidence to other members.
-func NewGaps(cl *cluster.Cluster, active *rules.Active, w *coverage.Watcher) *Gaps {
+// NewGaps returns a Gaps, keeps w sampling, and serves its evidence to other members. listeners may be nil.
+func NewGaps(
+	cl *cluster.Cluster, active *rules.Active, w *coverage.Watcher, listeners func(*policy.Set) []overview.Gap,
+) *Gaps {
 	askCoverage.Handle(&cl.Mux, func(_ transport.Hello, suspects []coverage.Need) (coverage.Report, error) {
-		return w.Report(suspects), nil
+		r := w.Report(suspects)
+		if listeners != nil {
+			r.Listeners = listeners(active.Load().Policies)
+		}
+		return r, nil
 	})
 	cl.Go(func(ctx context.Context) { clock.Poll(ctx, coverage.TickInterval, w.Tick) })
 	return &Gaps{cl, active}
@@ -39,12 +45,9 @@ func (g *Gaps) Gather(ctx context.Context, policyName string) []overview.Gap {
 		return nil
 	}
 	reports, _ := askCoverage.Gather(ctx, g.cl, nil)
-	suspects := slices.DeleteFunc(coverage.Suspects(reports), func(n coverage.Need) bool {
-		return policyName != "" && n.Policy != policyName
-	})
-	if len(suspects) == 0 {
-		return nil
+	suspects := coverage.Suspects(reports)
+	if len(suspects) > 0 {
+		reports, _ = askCoverage.Gather(ctx, g.cl, suspects)
 	}
-	reports, _ = askCoverage.Gather(ctx, g.cl, suspects)
-	return coverage.Gaps(g.rules.Load().Policies, suspects, reports)
+	return coverage.Gaps(g.rules.Load().Policies, policyName, suspects, reports)
 }

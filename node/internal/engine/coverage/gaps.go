@@ -16,12 +16,11 @@ const (
 	maxListed = 20
 )
 
-// Suspects returns the needs that the nodes have missed often enough, sorted. Other nodes may have
-// seen them met.
-func Suspects(reports map[string]Report) []Need {
+// countMisses returns the needs that the nodes have missed often enough, with the number of samples.
+func countMisses(reports map[string]Report) map[Need]int {
 	misses := make(map[Need]int)
 	for _, r := range reports {
-		for _, m := range r.Missed {
+		for _, m := range slices.Concat(r.Missed, r.MissedByEnvoy) {
 			misses[m.Need] += m.Samples
 		}
 		for _, n := range r.Unpriced {
@@ -29,31 +28,93 @@ func Suspects(reports map[string]Report) []Need {
 		}
 	}
 	maps.DeleteFunc(misses, func(_ Need, samples int) bool { return samples < minMisses })
-	return slices.SortedFunc(maps.Keys(misses), Need.compare)[:min(len(misses), maxReported)]
+	return misses
 }
 
-// Gaps describes the suspects that none of the reports has as met.
-func Gaps(policies *policy.Set, suspects []Need, reports map[string]Report) (gaps []overview.Gap) {
-	var attributes []string
-	met := make(map[Need]bool)
-	for _, r := range reports {
-		attributes = append(attributes, r.Attributes...)
+// Suspects returns the needs that some nodes miss, and that others may have seen met.
+func Suspects(reports map[string]Report) []Need {
+	misses := countMisses(reports)
+	suspects := slices.SortedFunc(maps.Keys(misses), Need.compare)[:min(len(misses), maxReported)]
+	for _, m := range mergeMismatches(reports) {
+		if m.Nearest.Cause != "" {
+			suspects = append(suspects, Need{Kind: Match, Policy: m.Nearest.Policy})
+		}
+		if m.Nearest.Cause == otherHost {
+			suspects = append(suspects, knownHost)
+		}
+	}
+	return suspects
+}
+
+// findings is the evidence of all nodes.
+type findings struct {
+	policies   *policy.Set
+	attributes []string // those that arrive, sorted
+	misses     map[Need]int
+	met        map[Need]bool
+	mismatches []Mismatch
+	listeners  []overview.Gap
+	unreadable map[string]string // remedies for the attributes that a listener cannot receive
+}
+
+func merge(policies *policy.Set, reports map[string]Report) *findings {
+	f := &findings{
+		policies: policies, misses: countMisses(reports), mismatches: mergeMismatches(reports),
+		met: make(map[Need]bool), unreadable: make(map[string]string),
+	}
+	for _, node := range slices.Sorted(maps.Keys(reports)) {
+		r := reports[node]
+		f.attributes = append(f.attributes, r.Attributes...)
 		for _, n := range r.Met {
-			met[n] = true
+			f.met[n] = true
+		}
+		for _, g := range r.Listeners {
+			if g.Kind == "attribute" {
+				f.unreadable[g.Name] = g.Remedy
+			} else if !slices.Contains(f.listeners, g) {
+				f.listeners = append(f.listeners, g)
+			}
 		}
 	}
-	slices.Sort(attributes)
-	attributes = slices.Compact(attributes)
-	for _, n := range suspects {
-		if !met[n] && len(gaps) < maxGaps {
-			gaps = append(gaps, describe(policies, n, attributes))
-		}
-	}
-	return gaps
+	slices.Sort(f.attributes)
+	f.attributes = slices.Compact(f.attributes)
+	return f
 }
 
-func describe(policies *policy.Set, n Need, attributes []string) overview.Gap {
+// Gaps returns the gaps of one policy, or all if the name is empty. Those that may be intended come last.
+// The reports are the answers to the suspects.
+func Gaps(policies *policy.Set, policyName string, suspects []Need, reports map[string]Report) []overview.Gap {
+	f := merge(policies, reports)
+	gaps := f.listeners
+	for _, n := range suspects {
+		if f.met[n] || n.Kind == Match {
+			continue
+		}
+		if g, ok := f.describe(n); ok {
+			gaps = append(gaps, g)
+		}
+	}
+	for _, m := range f.mismatches {
+		g, ok := f.describeMismatch(m)
+		isExplained := slices.ContainsFunc(gaps, func(o overview.Gap) bool {
+			return o.Policy == g.Policy && (o.Kind == "attribute" || o.Kind == string(Together))
+		})
+		if ok && (!g.MayBeIntended || !isExplained) {
+			gaps = append(gaps, g)
+		}
+	}
+	gaps = slices.DeleteFunc(gaps, func(g overview.Gap) bool { return policyName != "" && g.Policy != policyName })
+	slices.SortStableFunc(gaps, func(a, b overview.Gap) int { return falseFirst(a.MayBeIntended, b.MayBeIntended) })
+	return gaps[:min(len(gaps), maxGaps)]
+}
+
+// describe reports false if an unmet need is not worth a finding.
+func (f *findings) describe(n Need) (overview.Gap, bool) {
 	g := overview.Gap{Kind: string(n.Kind), Policy: n.Policy, Name: n.Name}
+	p, err := f.policies.Policy(n.Policy)
+	if err != nil && n.Kind != Price && n.Kind != Tier { // another node has other policies
+		return g, false
+	}
 	switch n.Kind {
 	case Unit:
 		g.Fact = fmt.Sprintf("Policy %q limits the unit %q, which is never charged: no caller reports it.", n.Policy, n.Name)
@@ -66,30 +127,26 @@ func describe(policies *policy.Set, n Need, attributes []string) overview.Gap {
 		describeUnpriced(&g)
 	case Tier:
 		g.Fact = fmt.Sprintf("Requests have the unknown tier %q, so they get the default limits. The policies have %s.",
-			n.Name, quoted(policies.TierLabels()))
+			n.Name, quoted(f.policies.TierLabels()))
 		g.Remedy = "Unless that is intended, correct the tier at the caller or in its API key, or add it to the policies."
-		g.MayBeIntended = !policies.ResemblesTier(n.Name)
+		g.MayBeIntended = !f.policies.ResemblesTier(n.Name)
+	case After:
+		g.Fact = fmt.Sprintf("Envoy asks policy %q with zero hits, which consume nothing. "+
+			"A later charge that does not fit is dropped, so the limit may never deny.", n.Policy)
+		g.Remedy = "If Envoy charges after the response, add cost: {after: true} to the policy. Otherwise remove hits_addend."
+	case Together:
+		g.Fact = fmt.Sprintf("Policy %q has %s, but Envoy sends these attributes in separate descriptors, "+
+			"so it never applies.", n.Policy, describePolicy(p))
+		g.Remedy = "List them as the actions of one entry of Envoy's rate_limits."
+		return g, hasAll(p, f.arrives)
 	default:
-		g.Kind = "attribute"
-		g.Fact = fmt.Sprintf(attributeFact(n.Kind)+" Callers send %s.", n.Policy, n.Name, quoted(attributes))
-		g.Remedy = "Correct the name in the policy, or send the attribute: " +
-			"from a gateway with --auth-attribute, or as an entry of Envoy's descriptor."
-		if policies.APIKeys() != nil && slices.Contains([]string{"user", "tenant", policy.TierAttribute}, n.Name) {
-			g.Remedy = fmt.Sprintf("It comes from API keys: set it in the keys, and send them as the attribute %q.",
-				policies.APIKeys().Attribute)
+		together := Need{Kind: Together, Policy: n.Policy}
+		if n.Kind == Key && f.misses[together] > 0 && !f.met[together] && hasAll(p, f.arrives) {
+			return g, false
 		}
+		return f.describeAttribute(n, p)
 	}
-	return g
-}
-
-func attributeFact(kind Kind) string {
-	switch kind {
-	case Key:
-		return "Policy %q needs the attribute %q for its key, which none of its requests has."
-	case Detail:
-		return "A limit or weight of policy %q needs the attribute %q, which no caller sends."
-	}
-	return "Policy %q never matches, because it needs the attribute %q, which no caller sends."
+	return g, true
 }
 
 // quoted lists the first names in quotes.

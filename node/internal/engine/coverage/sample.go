@@ -53,6 +53,8 @@ type sample struct {
 	named    *rules.Rule // or nil
 	reserves bool
 	known    map[string]int64
+	// chargesAfter is set if some matching policy has cost.after.
+	chargesAfter bool
 }
 
 // has reports whether the request has an attribute, perhaps as a part of its explicit key.
@@ -91,20 +93,71 @@ func (w *Watcher) sample(class int, req *policy.Request, known map[string]int64)
 	s := sample{req: req, named: named, reserves: class == reservations, known: known}
 	w.noteAttributes(req)
 	w.noteTier(req, matching)
+	s.chargesAfter = slices.ContainsFunc(matching, func(r *rules.Rule) bool { return r.Policy.CostAfter })
+	applying := matching[:0]
 	for _, r := range matching {
-		if v := r.Policy.For(req); !v.Unlimited && w.noteKey(&s, v) {
-			w.noteLimits(&s, v)
+		if w.notePolicy(&s, r.Policy.For(req)) {
+			applying = append(applying, r)
 		}
 	}
 	if named != nil {
 		return
 	}
-	for range min(len(w.conditional), conditionsPerSample) {
-		w.next = (w.next + 1) % len(w.conditional)
-		if p := w.conditional[w.next].Policy; p.CouldMatch(req) {
+	if req.Phase != policy.Completion { // most policies ignore it
+		w.noteShape(req, applying)
+	}
+	for range min(len(w.candidates), conditionsPerSample) {
+		w.next = (w.next + 1) % len(w.candidates)
+		p := w.candidates[w.next].Policy
+		couldMatch := p.CouldMatch(req) && !isForOtherListener(p, req)
+		if couldMatch {
 			w.noteCondition(&s, Condition, p.Name, p.When)
 		}
+		if isDescriptor(req) {
+			if complete := hasAll(p, s.has); complete || couldMatch {
+				w.note(Need{Kind: Together, Policy: p.Name}, complete)
+			}
+		}
 	}
+}
+
+// notePolicy examines the variant of a matching policy, and reports whether it decides the request.
+func (w *Watcher) notePolicy(s *sample, v *policy.Policy) bool {
+	if !v.Unlimited {
+		if !w.noteKey(s, v) {
+			return v.OnMissing == policy.MissingDeny || (v.OnMissing == policy.MissingRefuse && !s.req.SkipMissing)
+		}
+		w.noteLimits(s, v)
+		// Beside a policy with cost.after, Envoy's service adds checks without hits itself.
+		if isDescriptor(s.req) && !v.CostAfter && (s.req.CheckOnly || s.chargesAfter) {
+			w.note(Need{Kind: After, Policy: v.Name}, !s.req.CheckOnly)
+		}
+	}
+	w.note(Need{Kind: Match, Policy: v.Name}, true)
+	if len(v.When["host"].OneOf) > 0 {
+		w.note(knownHost, true)
+	}
+	return true
+}
+
+// hasAll reports whether has is true of all attributes that a policy's when and key require.
+func hasAll(p *policy.Policy, has func(name string) bool) bool {
+	for name, test := range p.When {
+		if !test.Absent && !has(name) {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(p.Key, func(part string) bool { return !hasPart(part, has) })
+}
+
+// hasPart reports whether has is true of an alternative in a part of a key.
+func hasPart(part string, has func(name string) bool) bool {
+	for name := range strings.SplitSeq(part, "|") {
+		if has(name) {
+			return true
+		}
+	}
+	return false
 }
 
 func (w *Watcher) noteAttributes(req *policy.Request) {
@@ -145,10 +198,7 @@ func (w *Watcher) noteTier(req *policy.Request, matching []*rules.Rule) {
 func (w *Watcher) noteKey(s *sample, p *policy.Policy) (complete bool) {
 	complete = true
 	for _, part := range p.Key {
-		met := false
-		for name := range strings.SplitSeq(part, "|") {
-			met = met || s.has(name)
-		}
+		met := hasPart(part, s.has)
 		w.note(Need{Key, p.Name, part}, met)
 		complete = complete && met
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
+	"github.com/drossel-dev/drossel/node/overview"
 )
 
 // TickInterval is how often Tick must be called. Times in this package are counted in ticks.
@@ -24,6 +25,7 @@ const (
 	// These bound what clients can make a node store. Other needs are bounded by the policies.
 	maxAttributes = 100
 	maxTiers      = 10
+	maxShapes     = 50
 	maxNameBytes  = 40
 
 	maxReported = 200
@@ -43,13 +45,16 @@ type Kind string
 
 // The kinds of needs.
 const (
-	Condition Kind = "condition" // an attribute in the policy's when
-	Key       Kind = "key"       // a part of its key
-	Detail    Kind = "detail"    // an attribute that selects one of its limits or weights
-	Unit      Kind = "unit"      // a cost in a unit
-	Tier      Kind = "tier"      // the definition of a tier that requests have; it has no policy
-	InFlight  Kind = "in_flight" // reservations
-	Price     Kind = "price"     // a price for usage that calls have; it has no policy
+	Condition Kind = "condition"  // an attribute in the policy's when
+	Key       Kind = "key"        // a part of its key
+	Detail    Kind = "detail"     // an attribute that selects one of its limits or weights
+	Unit      Kind = "unit"       // a cost in a unit
+	Tier      Kind = "tier"       // the definition of a tier that requests have; it has no policy
+	InFlight  Kind = "in_flight"  // reservations
+	Price     Kind = "price"      // a price for usage that calls have; it has no policy
+	Match     Kind = "match"      // any request; missing it is no gap, but makes a Mismatch more suspicious
+	Together  Kind = "descriptor" // an Envoy descriptor with all attributes of its when and key
+	After     Kind = "after"      // cost.after, because Envoy sends zero hits
 )
 
 // A Need is something without which a limit does not apply.
@@ -78,29 +83,42 @@ type Watcher struct {
 	mu           sync.Mutex
 	now          int64
 	set          *rules.Set
-	conditional  []*rules.Rule // the policies with a when
-	next         int           // the index in conditional at which the next sample continues
+	candidates   []*rules.Rule // the policies that can limit a request without a policy name
+	next         int           // the index in candidates at which the next sample continues
 	needs        map[Need]*evidence
 	tiers        []string // those that the policies name
 	unknownTiers int
 	arriving     map[string]*int64 // by attribute: until when it counts as sent
 	unpriced     map[Need]int64    // until when each is reported
+	shapes       map[shapeID]*shape
+	domains      map[string]bool   // those that the policies name
+	probe        map[string]string // reused by accepts
 }
 
-// SetRules discards the evidence about earlier policies.
+// SetRules discards the evidence if the policies have changed. The same ones may be activated again when a
+// node joins.
 func (w *Watcher) SetRules(set *rules.Set) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.set, w.tiers = set, set.Policies.TierLabels()
-	w.needs, w.unknownTiers = make(map[Need]*evidence), 0
-	if w.arriving == nil {
+	if w.set == nil {
 		w.arriving = make(map[string]*int64)
+		w.probe = make(map[string]string)
 	}
-	w.conditional = nil
-	w.unpriced = nil
+	if w.set == nil || w.set.Policies != set.Policies {
+		w.needs, w.unknownTiers = make(map[Need]*evidence), 0
+		w.shapes = make(map[shapeID]*shape)
+		w.unpriced = nil
+	}
+	w.set, w.tiers = set, set.Policies.TierLabels()
+	w.candidates = nil
+	w.domains = make(map[string]bool)
 	for _, name := range set.Policies.Names() {
-		if r, _ := set.Rule(name); len(r.Policy.When) > 0 && !r.Policy.Unlimited {
-			w.conditional = append(w.conditional, r)
+		r, _ := set.Rule(name)
+		if !r.Policy.IsOnlyNamed() && !r.Policy.Unlimited {
+			w.candidates = append(w.candidates, r)
+		}
+		for _, value := range r.Policy.When[domain].OneOf {
+			w.domains[value] = true
 		}
 	}
 	for i := range w.samples {
@@ -119,6 +137,7 @@ func (w *Watcher) Tick() {
 	if w.now%sweepEvery != 0 {
 		return
 	}
+	w.expireShapes()
 	maps.DeleteFunc(w.arriving, func(_ string, until *int64) bool { return *until <= w.now })
 	for n, e := range w.needs {
 		if !w.isMet(n) && e.missedUntil <= w.now {
@@ -147,7 +166,7 @@ func (w *Watcher) note(n Need, met bool) {
 // uses returns a counter that grows only while a need is met, or 0 if there is none. Unlike the samples,
 // it also shows the rare callers of a busy node.
 func (w *Watcher) uses(n Need) uint64 {
-	if n.Kind != Condition && n.Kind != Key && n.Kind != InFlight {
+	if n.Policy == "" || !slices.Contains([]Kind{Condition, Key, InFlight, Match, Together}, n.Kind) {
 		return 0
 	}
 	r, err := w.set.Rule(n.Policy)
@@ -178,10 +197,13 @@ func (w *Watcher) isMet(n Need) bool {
 
 // A Report is the evidence of one node.
 type Report struct {
-	Missed     []Missed // the needs that the node has only seen missed
-	Met        []Need   // of those that it was asked about
-	Attributes []string // those that arrive
-	Unpriced   []Need   // not in Missed, where release 0.4 would take them for attributes
+	Missed        []Missed // the needs that the node has only seen missed
+	Met           []Need   // of those that it was asked about
+	Attributes    []string // those that arrive
+	Unpriced      []Need   // not in Missed, where release 0.4 would take them for attributes
+	MissedByEnvoy []Missed // nor are these
+	Mismatches    []Mismatch
+	Listeners     []overview.Gap // see node.Config.ListenerGaps
 }
 
 // Missed is a need with the number of samples that missed it.
@@ -195,12 +217,17 @@ func (w *Watcher) Report(suspects []Need) (r Report) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for n, e := range w.needs {
-		if e.missedUntil > w.now && !w.isMet(n) {
+		switch {
+		case n.Kind == Match || e.missedUntil <= w.now || w.isMet(n):
+		case n.Kind == Together || n.Kind == After:
+			r.MissedByEnvoy = append(r.MissedByEnvoy, Missed{n, e.misses})
+		default:
 			r.Missed = append(r.Missed, Missed{n, e.misses})
 		}
 	}
-	slices.SortFunc(r.Missed, func(a, b Missed) int { return a.compare(b.Need) })
-	r.Missed = r.Missed[:min(len(r.Missed), maxReported)]
+	r.Missed = firstMissed(r.Missed)
+	r.MissedByEnvoy = firstMissed(r.MissedByEnvoy)
+	r.Mismatches = w.reportShapes()
 	r.Unpriced = w.reportUnpriced()
 	for _, n := range suspects {
 		if w.isMet(n) {
@@ -213,4 +240,9 @@ func (w *Watcher) Report(suspects []Need) (r Report) {
 		}
 	}
 	return r
+}
+
+func firstMissed(all []Missed) []Missed {
+	slices.SortFunc(all, func(a, b Missed) int { return a.compare(b.Need) })
+	return all[:min(len(all), maxReported)]
 }

@@ -1,0 +1,242 @@
+package e2e
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
+)
+
+// A setup is a daemon behind a real gateway. All values of its requests contain "private".
+type setup struct {
+	name     string
+	policies string // the entries of policies
+	imported string // or the descriptors of a configuration for envoyproxy/ratelimit
+	keyOwner string // the fields of the requests' API key; "" means no api_keys
+	flags    string
+
+	gateway     string   // "envoy" by default, or "proxy" for the LLM proxy
+	descriptors string   // replace those of envoy.yaml
+	underRoute  bool     // they are the route's own rate_limits
+	edits       []string // old and new texts of the gateway's configuration
+	revoked     bool     // its access token has been removed
+	anonymous   bool     // the requests have no API key
+
+	warning string // a part of the expected warning, if any
+	note    string // the same for a note
+	limited bool   // only two requests are admitted
+}
+
+const (
+	twoADay     = "limits: {requests: 2/d}"
+	twoImported = "rate_limit: {unit: day, requests_per_unit: 2}"
+	tokenBudget = "p: {key: [ip], cost: {after: true}, limits: {output_tokens: 1000/d}}"
+	byAddress   = "p: {key: [ip], " + twoADay + "}"
+	signedIn    = "anonymous: {when: {user: absent}, key: [ip], limits: {requests: 99/d}}, " +
+		"p: {when: {user: present}, key: [user], " + twoADay + "}"
+	nested = "{key: tenant, descriptors: [{key: user, " + twoImported + "}]}"
+)
+
+// actions returns an entry of rate_limits with the given keys.
+func actions(keys ...string) string {
+	var all []string
+	for _, key := range keys {
+		header := cmp.Or(map[string]string{"path": ":path", "route": ":path"}[key], "x-api-key")
+		all = append(all, fmt.Sprintf("{request_headers: {header_name: %q, descriptor_key: %s}}", header, key))
+	}
+	return "{actions: [" + strings.Join(all, ", ") + "]},"
+}
+
+var usualMistakes = []setup{
+	{name: "another domain", imported: "{key: user, " + twoImported + "}", descriptors: actions("user"),
+		edits: []string{"domain: edge", "domain: prod"}, warning: `domain "prod" and the keys "user" match no policy`},
+	{name: "another key", imported: "{key: user, " + twoImported + "}", descriptors: actions("client"),
+		warning: `The nearest is "edge.user"`},
+	{name: "another order", imported: nested, descriptors: actions("user", "tenant"), warning: "another order"},
+	{name: "another nesting", imported: nested, descriptors: actions("tenant") + actions("user"), warning: "keys differ"},
+	{name: "another generic_key", imported: "{key: generic_key, value: slow, " + twoImported + "}",
+		descriptors: "{actions: [{generic_key: {descriptor_value: slowpath}}]}", warning: `"generic_key" has another value`},
+	{name: "key in separate descriptors", policies: "p: {key: [tenant, user], " + twoADay + "}",
+		descriptors: actions("tenant") + actions("user"), warning: "separate descriptors"},
+	{name: "path with a query", policies: "p: {when: {path: '/users/*e'}, key: [], " + twoADay + "}",
+		descriptors: actions("path"), warning: "has a query"},
+	// Envoy makes no call, so there is nothing to report.
+	{name: "route without rate_limits", policies: byAddress, descriptors: " ", underRoute: true},
+	{name: "removed access token", policies: byAddress, revoked: true, warning: "Envoy's calls are refused"},
+	{name: "hits_addend under a route", policies: tokenBudget, underRoute: true, warning: "without hits",
+		descriptors: `{actions: [{remote_address: {}}]}, {apply_on_stream_done: true, ` +
+			`hits_addend: {format: "%RESP(x-output-tokens)%"}, actions: [{remote_address: {}}, ` +
+			`{generic_key: {descriptor_key: drossel_charge, descriptor_value: output_tokens}}]}`},
+	{name: "zero hits without after", policies: "p: {key: [ip], limits: {requests: 1000/d}}", warning: "zero hits",
+		descriptors: `{hits_addend: {number: 0}, actions: [{remote_address: {}}]}, {apply_on_stream_done: true, ` +
+			`hits_addend: {format: "%RESP(x-output-tokens)%"}, actions: [{remote_address: {}}]}`},
+	{name: "wrong host", gateway: "nginx", policies: "p: {when: {host: api.example}, key: [ip], " + twoADay + "}",
+		warning: `when: {host: "api.example"}`},
+	{name: "route with a parameter", policies: "p: {when: {route: '/users/{id}'}, key: [ip], " + twoADay + "}", limited: true},
+	{name: "route with the upstream", gateway: "proxy", keyOwner: "user: private", warning: "upstream's name",
+		policies: "p: {when: {route: /ai/v1/chat/completions}, key: [user], " + twoADay + "}"},
+	{name: "user_id for user", policies: signedIn, descriptors: actions("ip", "user_id"), warning: `"user_id" instead of "user"`},
+	{name: "apikey for api_key", policies: signedIn, keyOwner: "user: private", descriptors: actions("ip", "apikey"),
+		warning: `"apikey" instead of "api_key"`},
+	{name: "when and key in separate descriptors", policies: "p: {when: {route: '/users/*'}, key: [user], " + twoADay + "}",
+		descriptors: actions("route") + actions("user"), warning: "separate descriptors"},
+	{name: "tokens without after", policies: "p: {key: [ip], limits: {output_tokens: 1000/d}}", warning: "never charged"},
+	{name: "no cost header", policies: tokenBudget, edits: []string{"x-output-tokens", "x-cost"}, warning: "never charged"},
+	{name: "another unit", policies: strings.Replace(tokenBudget, "output_tokens", "words", 1), warning: `unit "words"`},
+	{name: "in_flight", policies: "p: {key: [ip], limits: {in_flight: 1}}", warning: "only plain checks"},
+	{name: "no auth-attribute", gateway: "nginx", policies: signedIn, keyOwner: "user: private",
+		warning: "add --auth-attribute api_key="},
+	{name: "wrong auth-attribute", gateway: "nginx", policies: signedIn, keyOwner: "user: private",
+		flags: "--auth-attribute api_key=X-Key", warning: "from X-Key"},
+	{name: "no api_keys", policies: signedIn, warning: "add api_keys"},
+	{name: "API key without a tenant", policies: "p: {when: {tenant: present}, key: [tenant], " + twoADay + "}",
+		keyOwner: "user: private", warning: "but no tenant"},
+}
+
+var correctSetups = []setup{
+	{name: "nobody has signed in", policies: signedIn, keyOwner: "user: private", anonymous: true},
+	{name: "nobody has the tier", keyOwner: "user: private", limited: true,
+		policies: signedIn + ", gold: {when: {tier: gold}, key: [user], " + twoADay + "}"},
+	{name: "idle proxy", gateway: "nginx", limited: true,
+		policies: byAddress + ", gpu: {when: {upstream: local, tenant: present}, key: [], protect: {in_flight: 8}}"},
+	{name: "idle route", policies: "p: {when: {route: /login}, key: [ip], " + twoADay + "}", note: "match no policy"},
+	{name: "cost after the response", policies: strings.Replace(tokenBudget, "1000", "1M", 1)},
+}
+
+func TestUsualMistakes(t *testing.T) { testSetups(t, usualMistakes) }
+
+func TestCorrectSetups(t *testing.T) { testSetups(t, correctSetups) }
+
+func testSetups(t *testing.T, setups []setup) {
+	machine.Heavy(t)
+	t.Parallel()
+	for _, s := range setups {
+		t.Run(s.name, func(t *testing.T) {
+			d := s.run(t)
+			var found string
+			defer func() { t.Log(found) }()
+			waitFor(t, "the findings", func() bool { // charges arrive after the responses
+				found = trafficFindings(t, d)
+				return strings.Contains(found, s.warning+s.note) &&
+					strings.Contains(found, "warning: ") == (s.warning != "") && strings.Contains(found, "note: ") == (s.note != "")
+			})
+			if strings.Contains(found, "private") {
+				t.Error("a finding has a value of a request")
+			}
+		})
+	}
+}
+
+// run starts the setup, and sends five requests.
+func (s setup) run(t *testing.T) *daemon {
+	t.Helper()
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("X-Output-Tokens", "600")
+	}))
+	t.Cleanup(service.Close)
+	flags := append(strings.Fields(s.flags), "--policy", file(t, "limits.yaml", s.policyFile(t)))
+	if s.gateway == "proxy" {
+		flags = append(flags, "--llm-proxy", "127.0.0.1:0", "--llm-upstream", "ai="+service.URL, "--llm-shutdown-delay", "0s")
+	}
+	d := startSwift(t, flags...)
+	var url string
+	switch s.gateway {
+	case "proxy":
+		url = "http://" + d.llm + "/ai/v1/chat/completions"
+	case "nginx":
+		machine.Program(t, "nginx")
+		url = gateways["nginx"].run(t, "nginx", d.http, service.Listener.Addr().String(), "300ms", "50s", "50ms", "50s") + "/private"
+	default:
+		url = runEnvoy(t, "envoy", service.Listener.Addr().String(), []string{d.grpc}, s.envoyEdits(t, d)...) + "/users/private?private=1"
+	}
+	h := http.Header{"Host": {"private.example"}}
+	if !s.anonymous {
+		h.Set("X-Api-Key", "private")
+	}
+	for i := range 5 {
+		want := http.StatusOK
+		if s.limited && i >= 2 {
+			want = http.StatusTooManyRequests
+		}
+		if res, body := request(t, "127.0.0.1", "POST", url, chatRequest("private", false), h); res.StatusCode != want {
+			t.Errorf("request %d: %d %q, want %d", i+1, res.StatusCode, body, want)
+		}
+	}
+	return d
+}
+
+func (s setup) policyFile(t *testing.T) string {
+	if s.imported != "" {
+		return run(t, "policy", "import", "envoy", file(t, "edge.yaml", "{domain: edge, descriptors: ["+s.imported+"]}")).stdout
+	}
+	text := "version: 1\npolicies: {" + s.policies + "}\n"
+	if s.keyOwner != "" {
+		text += fmt.Sprintf("api_keys: {keys: [{hash: %v, %s}]}\n", policy.HashKey("private"), s.keyOwner)
+	}
+	return text
+}
+
+func (s setup) envoyEdits(t *testing.T, d *daemon) []string {
+	config := readConfig(t, "../gateways/envoy.yaml")
+	from := func(start string) string {
+		return config[strings.Index(config, start):strings.Index(config, "# Only the node")]
+	}
+	limits := "rate_limits: [" + s.descriptors + "]"
+	switch {
+	case s.revoked:
+		run(t, "token", "new", "operator", "--role", "admin", "--addr", d.http).wants(t, 0)
+		token := strings.TrimSpace(run(t, "token", "new", "edge", "--addr", d.http).stdout)
+		run(t, "token", "rm", "edge", "--addr", d.http).wants(t, 0)
+		return []string{"# initial_metadata", "initial_metadata", "drossel_...", token}
+	case s.underRoute:
+		return []string{from("typed_per_filter_config:"), "", "{cluster: backend}", "{cluster: backend, " + limits + "}"}
+	case s.descriptors != "":
+		return append([]string{from("rate_limits:"), limits + "\n"}, s.edits...)
+	}
+	return s.edits
+}
+
+// trafficFindings returns what the doctor says about limits that do not apply, one finding per line.
+func trafficFindings(t *testing.T, d *daemon) (lines string) {
+	t.Helper()
+	var report struct {
+		Findings []struct{ Level, Check, Fact, Remedy string }
+	}
+	status, text := newWeb(t).get(t, d, "/v1/doctor")
+	if err := json.Unmarshal([]byte(text), &report); err != nil || status != http.StatusOK {
+		t.Fatalf("%d %s: %v", status, text, err)
+	}
+	for _, f := range report.Findings {
+		if f.Check == "traffic" {
+			lines += fmt.Sprintf("%s: %s %s\n", f.Level, f.Fact, f.Remedy)
+		}
+	}
+	return lines
+}
+
+// TestMistakesOnDashboard looks at another node than the one that the gateways call.
+func TestMistakesOnDashboard(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
+	s := setup{
+		policies: "web: {when: {domain: edge}, key: [ip], " + twoADay + "}",
+		edits:    []string{"domain: edge", "domain: <b>prod"},
+	}
+	d := s.run(t)
+	other := startSwift(t, "--name", "other", "--join", d.gossip, "--policy", file(t, "limits.yaml", s.policyFile(t)))
+	agreed(t, d, other)
+	for range 3 {
+		newWeb(t).get(t, d, "/v1/auth/login")
+		newWeb(t).check(t, d, object{"attributes": object{strings.Repeat("W", 80): "private"}})
+	}
+	b := newBrowser(t)
+	b.open("http://" + other.http + "/ui")
+	b.shows(`domain "<b>prod"`, `The nearest is "web"`, "/v1/auth get 404", "WWW")
+	b.fits("mistakes")
+}

@@ -1,0 +1,96 @@
+# Envoy asks a node of Drossel with its external authorization filter. Prefer envoy.yaml, which can also
+# charge costs after the response.
+#
+#   drossel serve --policy limits.yaml --auth-attribute api_key=X-API-Key,api_key=Authorization
+#   envoy -c envoy-authz.yaml
+static_resources:
+  listeners:
+  - name: edge
+    address: {socket_address: {address: 127.0.0.1, port_value: 8080}}
+    filter_chains:
+    - filters:
+      - name: envoy.filters.network.http_connection_manager
+        typed_config:
+          "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+          stat_prefix: edge
+          # The client's address is that of the connection, unless this many trusted proxies are in front of Envoy.
+          use_remote_address: true
+          xff_num_trusted_hops: 0
+          # Normalize paths, or clients can bypass a limit on /v1/search with /v1//search or /v1/%73earch.
+          normalize_path: true
+          merge_slashes: true
+          path_with_escaped_slashes_action: UNESCAPE_AND_REDIRECT
+          # Some frameworks read x_drossel_user as x-drossel-user.
+          common_http_protocol_options: {headers_with_underscores_action: DROP_HEADER}
+          http_filters:
+          # Only the node may name the owner of the API key.
+          - name: envoy.filters.http.header_mutation
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.header_mutation.v3.HeaderMutation
+              mutations:
+                request_mutations: [{remove: x-drossel-user}, {remove: x-drossel-tenant}, {remove: x-drossel-tier}]
+          - name: envoy.filters.http.ext_authz
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.ext_authz.v3.ExtAuthz
+              transport_api_version: V3
+              # Envoy takes every 5xx for a failure, including the 503 of a policy that fails closed or of an open
+              # breaker. So this fails closed: with true, such denials would be admitted.
+              failure_mode_allow: false
+              status_on_error: {code: ServiceUnavailable}
+              # The headers of --auth-attribute. Authorization is always sent.
+              allowed_headers: {patterns: [{exact: x-api-key}]}
+              http_service:
+                server_uri: {uri: "http://drossel", cluster: drossel, timeout: 0.300s}
+                # Envoy appends the request's path. In the query it cannot be taken for the name of a policy.
+                path_prefix: "/v1/auth?wait=0&identity=1&path="
+                authorization_request:
+                  headers_to_add:
+                  - {key: x-forwarded-for, value: "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"}
+                  - {key: x-forwarded-method, value: "%REQ(:METHOD)%"}
+                  - {key: x-forwarded-host, value: "%REQ(:AUTHORITY)%"}
+                  - {key: x-forwarded-uri, value: "%REQ(:PATH)%"}
+                  # The access token from drossel token new, required if the node listens beyond loopback.
+                  # - {key: x-drossel-token, value: drossel_...}
+                authorization_response:
+                  allowed_upstream_headers:
+                    patterns: [{exact: x-drossel-user}, {exact: x-drossel-tenant}, {exact: x-drossel-tier}]
+                  allowed_client_headers_on_success: {patterns: [{prefix: ratelimit}, {prefix: x-ratelimit-}]}
+          - name: envoy.filters.http.router
+            typed_config:
+              "@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router
+          route_config:
+            virtual_hosts:
+            - name: edge
+              domains: ["*"]
+              routes:
+              - match: {prefix: /}
+                route: {cluster: backend}
+  clusters:
+  - name: drossel
+    type: STRICT_DNS
+    connect_timeout: 0.250s
+    # Calls above these numbers fail. The defaults are 1,024.
+    circuit_breakers:
+      thresholds: [{max_requests: 100000, max_pending_requests: 100000, max_connections: 100000}]
+    # Any node answers for every key. List several, or one on this Envoy's machine.
+    load_assignment:
+      cluster_name: drossel
+      endpoints:
+      - lb_endpoints:
+        - endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 7080}}}
+    # A node fails its health check before it stops.
+    health_checks:
+    - timeout: 1s
+      interval: 1s
+      no_traffic_interval: 1s
+      unhealthy_threshold: 2
+      healthy_threshold: 1
+      http_health_check: {path: /readyz}
+  - name: backend
+    type: STRICT_DNS
+    connect_timeout: 1s
+    load_assignment:
+      cluster_name: backend
+      endpoints:
+      - lb_endpoints:
+        - endpoint: {address: {socket_address: {address: 127.0.0.1, port_value: 9000}}}
