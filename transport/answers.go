@@ -42,7 +42,8 @@ type Answer struct {
 	// Number is the Number of the check being answered.
 	Number uint64
 	Status Status
-	// Which is the index, 0 to 15, of the limit that determined the decision.
+	// Which is the index, 0 to 15, of the limit that determined the decision. From frame version 15 on,
+	// bits 5 and 6 are flags about a pause of the key.
 	Which uint8
 	// Offer invites the sender to request a lease. Offer and Deny are sent only if Status is
 	// Decided.
@@ -84,6 +85,7 @@ const (
 	flagDeny     byte = 1 << 6
 	flagHeld     byte = 1 << 7
 	flagAmounts  byte = 1 << 7    // set in the byte that holds Which, not in the flags
+	pauseFlags   byte = 3 << 5    // likewise
 	flagBooked        = flagOffer // with the status Aliased: amounts follow
 	maxNameBytes      = 255
 )
@@ -184,7 +186,7 @@ func DecodeAnswers(frame []byte, f *AnswersFrame) error {
 		if a.Status == Applied {
 			a.Cells = string(r.Field(cell.MaxBytes))
 		}
-		if a.Status >= numStatuses || a.Which >= maxGroupLimits {
+		if a.Status >= numStatuses || a.Which&^pauseFlags >= maxGroupLimits {
 			r.Fail("answer status or limit index out of range")
 		}
 		f.Answers = append(f.Answers, a)

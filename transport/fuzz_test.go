@@ -100,7 +100,7 @@ func FuzzDecodeAnswers(f *testing.F) {
 		}
 		for _, a := range got.Answers {
 			lowest := min(a.Decision.Remaining, int64(a.Decision.RetryAfter), int64(a.Decision.ResetAfter))
-			if a.Status >= numStatuses || a.Which >= maxGroupLimits || lowest < 0 {
+			if a.Status >= numStatuses || a.Which&^pauseFlags >= maxGroupLimits || lowest < 0 {
 				t.Errorf("%+v is out of range", a)
 			}
 			denyInRange(t, a.Deny)

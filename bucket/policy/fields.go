@@ -27,7 +27,7 @@ var (
 		fields: []string{
 			"when", "key", "on_missing", "limits", "unlimited", "tiers", "overrides", "with", "replaces", "cost",
 			"shadow", "consistency", "sample", "on_unreachable", "on_owner_loss", "durable", "strict", "usage",
-			"max_wait", "fair_by", "protect", "redis_keys", "block_for",
+			"max_wait", "fair_by", "protect", "redis_keys", "block_for", "pausable",
 		},
 	}
 	limitGrammar = grammar{

@@ -77,6 +77,7 @@ var language = [][]string{
 		"media.image_input", "media.image_cache_read", "media.image_output",
 		"media.audio_input", "media.audio_cache_read", "media.audio_output",
 		"media.video_input", "media.video_cache_read", "media.video_output",
+		"policy.pausable", "llm_proxy.pause",
 	},
 }
 

@@ -9,8 +9,8 @@ import (
 // the policies and the context permit.
 const AnyWait = 10 * time.Minute
 
-// Refusal is the reason why a queue, backend protection, a breaker, a ban or a balance denied a request. The
-// values are part of the wire format.
+// Refusal is the reason why a queue, backend protection, a breaker, a ban, a balance or a pause denied a
+// request. The values are part of the wire format.
 type Refusal uint8
 
 const (
@@ -23,6 +23,7 @@ const (
 	BreakerByHand                // the policy's breaker was opened manually
 	Banned                       // the key has exceeded a limit, and is denied for Policy.BlockFor
 	OutOfCredits                 // the cost is above the key's prepaid balance
+	Paused                       // a caller has paused the key
 )
 
 // ClientOverloaded means that a client of daemons had more requests than it could send in time. Nodes
@@ -31,7 +32,7 @@ const ClientOverloaded Refusal = 100
 
 var refusals = [...]string{
 	"", "wait_too_long", "queue_full", "kept_back", "backend_full", "backend_fails", "breaker_by_hand", "banned",
-	"out_of_credits",
+	"out_of_credits", "paused",
 }
 
 // String returns the name used in JSON and in metrics, "" for NoRefusal.

@@ -52,6 +52,7 @@ const MaxTextBytes = 1 << 20
 //   - max_wait, fair_by, protect: queueing and backend protection. See Policy.MaxWait, [Protection]
 //     and [Standing].
 //   - block_for: how long a key is banned once it has exceeded a limit. See Policy.BlockFor.
+//   - pausable: whether callers may pause a key. See Policy.Pausable.
 //   - usage: metering for billing. See [Usage].
 //   - redis_keys: a pattern for keys at the Redis listener, or a list of them. See Policy.RedisKeys.
 //

@@ -84,6 +84,9 @@ type Policy struct {
 	// denied it. Requests during the ban are denied with the refusal Banned, consume nothing, and do
 	// not extend it. 0 disables bans. It cannot be combined with Sample or bucket.LossEmpty.
 	BlockFor time.Duration
+	// Pausable lets callers pause a key, for example when the service that the policy protects has
+	// answered 429. It cannot be combined with Strict, Sample, BlockFor, CostAfter or RedisKeys.
+	Pausable bool
 
 	// Strict configures how Redis decides, if the limits are Strict.
 	Strict Strictness

@@ -47,8 +47,9 @@ func (r *reader) root(n *yaml.Node) {
 	if v := m.values["tiers"]; v != nil {
 		r.tierOrder(v)
 	}
+	var pause *yaml.Node
 	if v := m.values["llm_proxy"]; v != nil {
-		r.llmProxy(v)
+		pause = r.llmProxy(v)
 	}
 	const wantPolicies = "policies by name, such as {api: {key: [user], limits: [{rate: 10/min}]}}"
 	v := r.required(m, "", "policies", wantPolicies)
@@ -75,6 +76,7 @@ func (r *reader) root(n *yaml.Node) {
 		}
 		r.policy(name, v.Content[i+1])
 	}
+	r.pausedPolicy(pause)
 }
 
 // reportOutdented reports an error if value is empty because its fields were not indented, and so
@@ -138,6 +140,10 @@ func (r *reader) policy(name, n *yaml.Node) {
 	}
 	if v := m.values["block_for"]; v != nil {
 		p.BlockFor = r.blockFor(v, where, nodes)
+	}
+	if v := m.values["pausable"]; v != nil {
+		nodes[fieldRef{"pausable", -1}] = v
+		p.Pausable = r.boolean(v, where+"pausable: ")
 	}
 	defaults := r.behaviour(m, where, behaviour{})
 	r.queueSettings(m, where, p, nodes, defaults)

@@ -176,7 +176,7 @@ func (p *Policy) defects() []defect {
 	for _, text := range p.sampleProblems() {
 		add("sample", -1, "%s", text)
 	}
-	return slices.Concat(ds, p.queueDefects(), p.redisKeyDefects(), p.banDefects(), p.creditDefects())
+	return slices.Concat(ds, p.queueDefects(), p.redisKeyDefects(), p.banDefects(), p.pauseDefects(), p.creditDefects())
 }
 
 // limitDefects validates the policy's limits.

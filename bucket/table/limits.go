@@ -33,6 +33,8 @@ type Limits struct {
 	active  *activePolicies // nil until InForce is called
 	deleted atomic.Int64    // number of groups of deleted policies
 
+	watched map[uint64]*atomic.Int64 // see Watch
+
 	textsMu sync.Mutex
 	texts   map[string]string
 }
@@ -69,7 +71,7 @@ type Group struct {
 // limits of policies, which have tags, and of per-key overrides are not counted, so that no client
 // can crowd them out.
 func NewLimits(max int) *Limits {
-	return &Limits{byKey: make(map[string]*Group), max: max}
+	return &Limits{byKey: make(map[string]*Group), watched: make(map[uint64]*atomic.Int64), max: max}
 }
 
 // Intern returns the pinned group for 1 to MaxStates valid limits. It copies the slice. The error
@@ -189,6 +191,9 @@ func (ls *Limits) intern(limits []bucket.Limit, entry uint64, from origin) (*Gro
 	if g.durable {
 		ls.durable.Add(1)
 	}
+	if n := ls.watched[limits[0].Tag]; n != nil {
+		n.Add(1)
+	}
 	g.refs.Store(1)
 	ls.groups[index] = g
 	ls.byKey[g.key] = g
@@ -205,6 +210,17 @@ func (ls *Limits) Len() int {
 
 // Durable reports whether any group in use has a durable limit.
 func (ls *Limits) Durable() bool { return ls.durable.Load() > 0 }
+
+// Watch returns a count of the groups in use whose first limit has a tag, also if they were imported.
+// Call it before any such group is interned. The caller must not modify the count.
+func (ls *Limits) Watch(tag uint64) *atomic.Int64 {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	if ls.watched[tag] == nil {
+		ls.watched[tag] = new(atomic.Int64)
+	}
+	return ls.watched[tag]
+}
 
 // at returns the group with the given index. The caller's slot keeps it alive.
 func (ls *Limits) at(index uint32) *Group {
@@ -235,6 +251,9 @@ func (ls *Limits) remove(g *Group) bool {
 		delete(ls.byKey, g.key)
 		if g.durable {
 			ls.durable.Add(-1)
+		}
+		if n := ls.watched[g.limits[0].Tag]; n != nil {
+			n.Add(-1)
 		}
 		if g.deleted.Load() {
 			ls.deleted.Add(-1)

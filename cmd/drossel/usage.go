@@ -60,6 +60,11 @@ drossel meter verify instead.`,
 }
 
 func printUsage(out io.Writer, u node.KeyUsage) error {
+	if len(u.Limits) == 0 && !u.PausedUntil.IsZero() {
+		_, err := fmt.Fprintf(out, "the key has an inline limit, and is paused until %s UTC; drossel reset --inline lifts the pause\n",
+			u.PausedUntil.UTC().Format(time.DateTime))
+		return err
+	}
 	if len(u.Limits) == 0 {
 		_, err := fmt.Fprintln(out, "this key is unlimited, so its usage is not counted")
 		return err
@@ -77,6 +82,10 @@ func printUsage(out io.Writer, u node.KeyUsage) error {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n", l.Name, l.Unit, l.Used, l.Limit, overage, renews)
 	}
 	err := t.Flush()
+	if !u.PausedUntil.IsZero() && err == nil {
+		_, err = fmt.Fprintf(out, "note: the key is paused until %s UTC; drossel reset lifts the pause\n",
+			u.PausedUntil.UTC().Format(time.DateTime))
+	}
 	if !u.BannedUntil.IsZero() && err == nil {
 		_, err = fmt.Fprintf(out, "note: the key is banned until %s UTC; drossel reset lifts the ban\n",
 			u.BannedUntil.UTC().Format(time.DateTime))

@@ -106,6 +106,8 @@ func (r *Reason) Summary() string {
 			", which denies all its requests."
 	case r.DecidedBy == policy.MissingKey.String():
 		return "The request lacked a part of the key of policy " + r.Policy + "."
+	case r.Refusal == policy.Paused.String():
+		return "A caller had paused the key, as is done when the service behind it answers 429. A reset lifts a pause."
 	case r.Shared && r.Degraded:
 		return "A failure of the rate limiter was the cause."
 	case r.Shared:
@@ -157,6 +159,8 @@ func (r *Reason) ForCustomer() string {
 		why = "we had paused this service. Please try again later."
 	case r.DecidedBy == policy.MissingKey.String():
 		why = "it did not identify its sender."
+	case r.Refusal == policy.Paused.String() && !r.Never:
+		why = "we had paused such requests for a while. " + r.retryAdvice()
 	case r.Refusal == policy.Banned.String() && !r.Never && !r.Shared && r.Key != "":
 		why = "you had exceeded a limit, after which we block requests for a while. " + r.retryAdvice()
 	case r.Degraded || r.Level == nil && !r.Shared:

@@ -54,6 +54,8 @@ func (r *runner) difference(got policy.Decision, want Answer) string {
 		return "RetryAfter"
 	case got.Refusal == policy.Banned || slices.Contains(want.Banned, got.Policy):
 		return banDifference(got, want)
+	case got.Refusal == policy.Paused || slices.Contains(want.HeldBack, got.Policy):
+		return pauseDifference(got, want)
 	}
 	i := slices.IndexFunc(want.Limits, func(d demand) bool { return d.id.policy == got.Policy && d.id.name == got.LimitName })
 	if i < 0 {

@@ -30,6 +30,7 @@ func (m *Model) admit(valid bool, demands []demand, mayBan bool) Answer {
 		demands, mayBan = slices.DeleteFunc(demands, func(d demand) bool { return d.limit.InFlight > 0 }), false
 	}
 	a := m.decide(valid, demands)
+	m.holdBack(&a)
 	for _, d := range a.Limits {
 		neverFits := func(o demand) bool { return o.id.policy == d.id.policy && o.cost > o.limit.capacity() }
 		blockFor := m.config.find(d.id.policy).BlockFor

@@ -31,6 +31,7 @@ type Policy struct {
 	After     bool             // checks report past usage, which is charged even if it does not fit
 	Billed    bool
 	BlockFor  time.Duration // how long a key that exceeds a limit is banned
+	Pausable  bool
 }
 
 // A Limit has one of Rate, Quota and InFlight. In a Layer, zero fields are inherited.

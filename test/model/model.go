@@ -26,6 +26,7 @@ type Model struct {
 	usage        map[limitID][]*counter // the one that was checked last comes first
 	admitted     map[requestID]admission
 	bans         map[key]time.Time // when they end
+	pauses       map[key]pause
 	reservations []*Reservation
 	topUps       map[key][]receipt
 	uptime       time.Duration // of the node that gets the next check
@@ -78,6 +79,7 @@ type Answer struct {
 	Invalid                 bool          // the operation is an error
 	RetryAfter, LatestRetry time.Duration // at the least usage, and at the most
 	Banned                  []string      // the policies whose keys are banned
+	Paused, HeldBack        []string      // those whose keys are paused; those too whose turn has not come
 	Limits                  []demand      // every limit that was consulted
 }
 
@@ -101,8 +103,8 @@ type Item struct {
 func New(now time.Time, c Config) *Model {
 	return &Model{
 		Tick: time.Nanosecond, Choose: func() bool { return true }, Bill: map[Item]int64{},
-		topUps: map[key][]receipt{},
-		now:    now, config: c, stored: map[key]Layer{}, schedules: map[key]schedule{}, gained: map[limitID]time.Time{},
+		topUps: map[key][]receipt{}, pauses: map[key]pause{},
+		now: now, config: c, stored: map[key]Layer{}, schedules: map[key]schedule{}, gained: map[limitID]time.Time{},
 		usage: map[limitID][]*counter{}, admitted: map[requestID]admission{}, bans: map[key]time.Time{}, resets: map[limitID]time.Time{},
 	}
 }
@@ -196,6 +198,7 @@ func (m *Model) Check(r Request) Answer {
 	for _, d := range demands {
 		m.charge(d.id, d.cost)
 	}
+	m.takeTurns(demands)
 	m.remember("check", r, admission{config: m.config, counted: len(demands) > 0})
 	if !repeated {
 		m.book(m.config, r, 1, false)

@@ -29,6 +29,9 @@ func policyFile(c Config, consistency string, durable bool) string {
 			"key": []string{p.Key}, "limits": limitList(p.Limits), "cost": cost,
 			"consistency": consistency, "durable": durable,
 		}
+		if p.Pausable {
+			out["pausable"] = true
+		}
 		if p.BlockFor > 0 {
 			out["block_for"] = fmt.Sprint(p.BlockFor.Milliseconds(), "ms")
 		}

@@ -50,6 +50,7 @@ type limiter interface {
 	Settle(context.Context, string, map[string]int64) (policy.Settlement, error)
 	Cancel(context.Context, string) error
 	Reset(context.Context, policy.ResetRequest) (policy.ResetResult, error)
+	Pause(context.Context, policy.Request, time.Duration) (time.Duration, error)
 	SetPolicies(*policy.Set, policy.Source) error
 	Leave(context.Context) error
 	Close() error

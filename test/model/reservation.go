@@ -121,6 +121,9 @@ func (m *Model) hold(r *Reservation, parts []Request, requests, tokens int64, be
 	if a := decide(true, demands); !a.Allowed {
 		return a
 	}
+	if r.ends.IsZero() {
+		m.takeTurns(demands)
+	}
 	for _, d := range demands {
 		if h := held[d.id]; d.cost > 0 {
 			m.charge(d.id, d.cost)

@@ -21,6 +21,7 @@ func (m *Model) Reset(r Request, name string) (cleared bool) {
 			}
 		}
 	}
+	cleared = m.liftPause(k) || cleared
 	return m.liftBan(k) || cleared
 }
 

@@ -32,6 +32,7 @@ policies:
   queued: {key: [k], max_wait: 1s, limits: {requests: 6000/min}}
   api: {key: [k], limits: [{quota: 1000/year}]} # as in newBackupFleet
   busy: {key: [k], limits: {requests: 6000/min}}
+  partner: {key: [k], pausable: true, limits: {requests: 6000/min}}
 `
 
 const shopQuota = 1000

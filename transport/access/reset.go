@@ -42,18 +42,27 @@ type resetter struct {
 
 // Reset implements door.Resetter.
 func (r resetter) Reset(ctx context.Context, req policy.ResetRequest) (res policy.ResetResult, err error) {
+	if err := r.limiter.permitChange(ctx, req.Request()); err != nil {
+		return res, err
+	}
+	return r.next.Reset(ctx, req)
+}
+
+// permitChange counts a reset or a pause as a check of its key, and returns an error if the caller's access
+// token does not allow that check.
+func (l limiter) permitChange(ctx context.Context, req policy.Request) error {
 	if req.Policy == ratePolicy {
-		return res, errReserved
+		return errReserved
 	}
 	if c, ok := ctx.Value(callerKey{}).(*caller); ok {
-		switch rejection := r.limiter.enforce(ctx, c, []policy.Request{req.Request()}); {
+		switch rejection := l.enforce(ctx, c, []policy.Request{req}); {
 		case rejection == nil:
 		case rejection.Err != nil:
-			return res, rejection.Err
+			return rejection.Err
 		default:
-			return res, fmt.Errorf("%w: access token %q exceeds its rate limit of %s: retry later",
+			return fmt.Errorf("%w: access token %q exceeds its rate limit of %s: retry later",
 				policy.ErrUnavailable, c.entry.Name, c.entry.Rate)
 		}
 	}
-	return r.next.Reset(ctx, req)
+	return nil
 }

@@ -28,6 +28,8 @@ var roles = map[string]Role{
 	"/v1/auth/":                          Check,
 	"/drossel.v1.RateLimiter/Check":      Check,
 	"/drossel.v1.RateLimiter/CheckBatch": Check,
+	"/v1/pause":                          Check,
+	"/drossel.v1.Pauser/Pause":           Check,
 	"/v1/reserve":                        Check,
 	"/v1/begin":                          Check,
 	"/v1/extend":                         Check,

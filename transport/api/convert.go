@@ -19,8 +19,8 @@ import (
 )
 
 // requestToProto converts req to a message that shares no memory with it. Attribute values are
-// escaped with door.Text. Three things that a node accepts cannot be sent: an inline limit that is
-// neither a token bucket nor a sliding window, a name that is not UTF-8, and a priority beyond 32 bits.
+// escaped with door.Text. Three things that a node accepts cannot be sent: an inline limit that
+// policy.ParseInlineRate cannot express, a name that is not UTF-8, and a priority beyond 32 bits.
 // The error for these wraps policy.ErrInvalid.
 func requestToProto(req *policy.Request) (*drosselv1.CheckRequest, error) {
 	if !utf8.ValidString(req.Policy) {
@@ -71,13 +71,16 @@ func requestToProto(req *policy.Request) (*drosselv1.CheckRequest, error) {
 		out.Key = []byte(req.Key)
 	}
 	if l := req.Limit; l != nil {
-		if l.Algorithm != bucket.TokenBucket && l.Algorithm != bucket.SlidingWindow {
+		isPaced := l.Algorithm == bucket.Pacer && l.MaxWait == policy.AnyWait
+		if l.Algorithm != bucket.TokenBucket && l.Algorithm != bucket.SlidingWindow && !isPaced {
 			return nil, fmt.Errorf("%w: a %v in Limit cannot be sent: define it in a policy",
 				policy.ErrInvalid, l.Algorithm)
 		}
 		out.Limit = &drosselv1.Limit{Rate: policy.FormatRate(*l), Burst: proto.Int64(l.Burst)}
 		if l.Algorithm == bucket.SlidingWindow { // an older node rejects this, but would ignore a new field
 			out.Limit.Rate += " sliding"
+		} else if isPaced {
+			out.Limit.Rate += " paced"
 		}
 	}
 	return out, nil

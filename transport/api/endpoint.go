@@ -24,6 +24,7 @@ type endpoint struct {
 	checks       drosselv1.RateLimiterClient
 	reservations drosselv1.ReservationsClient
 	resets       drosselv1.ResetterClient
+	pauses       drosselv1.PauserClient
 	pool         connPool
 
 	// The fields below are guarded by Client.mu.
@@ -114,7 +115,7 @@ func (c *Client) addEndpoint(addr, name string) error {
 	e := &endpoint{
 		addr: addr, name: name, conn: conn,
 		checks: drosselv1.NewRateLimiterClient(conn), reservations: drosselv1.NewReservationsClient(conn),
-		resets: drosselv1.NewResetterClient(conn),
+		resets: drosselv1.NewResetterClient(conn), pauses: drosselv1.NewPauserClient(conn),
 	}
 	e.readyBy = time.Now().Add(c.cfg.Deadline)
 	e.pool.conns = []*pooledConn{{conn: conn}}

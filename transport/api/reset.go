@@ -75,25 +75,39 @@ func (c *Client) Reset(ctx context.Context, req policy.ResetRequest) (policy.Res
 	}
 	c.endLeasesOf(&check) // first, so that what they have spent is reported and then cleared
 	defer c.endLeasesOf(&check)
-	out, err := c.sendReset(ctx, &drosselv1.ResetRequest{
+	in := &drosselv1.ResetRequest{
 		Policy: key.Policy, Key: key.Key, Parts: key.Parts, Attributes: key.Attributes, Name: req.Name, Inline: req.Inline,
+	}
+	var out *drosselv1.ResetResponse
+	err = c.change(ctx, "reset", func(ctx context.Context, e *endpoint) (err error) {
+		out, err = e.resets.Reset(ctx, in)
+		return err
 	})
+	return policy.ResetResult{Cleared: out.GetCleared()}, err
+}
+
+// A changeCall sends a reset or a pause to one node.
+type changeCall func(context.Context, *endpoint) error
+
+// change makes a call, and converts its error. verb names the call.
+func (c *Client) change(ctx context.Context, verb string, call changeCall) error {
+	err := c.sendChange(ctx, call)
 	switch {
 	case err == nil:
-		return policy.ResetResult{Cleared: out.GetCleared()}, nil
+		return nil
 	case ctx.Err() != nil:
 		err = ctx.Err()
 	case c.ctx.Err() != nil:
 		err = errClosed
 	default:
-		err = resetError(status.Convert(err))
+		err = changeError(verb, status.Convert(err))
 	}
 	c.counts.errors.Add(1)
-	return policy.ResetResult{}, err
+	return err
 }
 
-// sendReset asks one node at a time. It does not hedge, because a second reset would clear later usage.
-func (c *Client) sendReset(ctx context.Context, in *drosselv1.ResetRequest) (out *drosselv1.ResetResponse, err error) {
+// sendChange asks one node at a time. It does not hedge, because a second reset would clear later usage.
+func (c *Client) sendChange(ctx context.Context, call changeCall) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, resetTimeout)
 	defer cancel()
 	defer context.AfterFunc(c.ctx, cancel)()
@@ -102,7 +116,7 @@ func (c *Client) sendReset(ctx context.Context, in *drosselv1.ResetRequest) (out
 	for asked, delay := 0, minRetryDelay; asked < resetAttempts && ctx.Err() == nil; {
 		done := make(chan *endpoint, 1)
 		if c.startAttempt(tries, func(e *endpoint) {
-			out, err = e.resets.Reset(ctx, in)
+			err = call(ctx, e)
 			c.endAttempt(e, nil, false) // a reset may fail or be slow at a node that answers checks
 			done <- e
 		}) {
@@ -118,10 +132,10 @@ func (c *Client) sendReset(ctx context.Context, in *drosselv1.ResetRequest) (out
 			delay = min(2*delay, maxRetryDelay)
 		}
 	}
-	return out, err
+	return err
 }
 
-func resetError(s *status.Status) error {
+func changeError(verb string, s *status.Status) error {
 	switch s.Code() {
 	case codes.InvalidArgument, codes.NotFound, codes.Unavailable:
 		return errorFromStatus(s.Code(), s.Message())
@@ -130,9 +144,9 @@ func resetError(s *status.Status) error {
 	case codes.PermissionDenied:
 		return policy.ErrorFromText(door.ErrForbidden, s.Message())
 	case codes.Unimplemented:
-		return fmt.Errorf("%w: the node runs an older version that cannot reset keys: upgrade it", policy.ErrUnavailable)
+		return fmt.Errorf("%w: the node runs an older version that cannot %s keys: upgrade it", policy.ErrUnavailable, verb)
 	}
-	return fmt.Errorf("%w: the reset was not confirmed: %s", policy.ErrUnavailable, s.Message())
+	return fmt.Errorf("%w: the %s was not confirmed: %s", policy.ErrUnavailable, verb, s.Message())
 }
 
 // endLeasesOf ends the lease entries that may be about the key of req. Only nodes know how a policy builds

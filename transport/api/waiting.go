@@ -26,6 +26,9 @@ import (
 func (c *Client) Wait(ctx context.Context, req policy.Request) (policy.Decision, error) {
 	req.MaxWait = cmp.Or(req.MaxWait, policy.AnyWait)
 	d, err := c.Check(ctx, req)
+	if err == nil && d.Refusal == policy.Paused && req.Limit != nil && req.IsTake() {
+		d, err = c.awaitResume(ctx, req, d)
+	}
 	if err != nil || d.Wait() <= 0 || !req.IsTake() {
 		return d, err
 	}

@@ -199,6 +199,7 @@ var reasons = map[policy.Refusal]string{
 	policy.BreakerByHand: "an operator has paused the service",
 	policy.Banned:        "a limit was exceeded, so requests are blocked for a while",
 	policy.OutOfCredits:  "the prepaid balance does not cover it",
+	policy.Paused:        "such requests are paused for a while",
 }
 
 // Reason describes r for clients, as a lower-case clause. It returns "" for NoRefusal and for

@@ -11,6 +11,8 @@ type Intent struct {
 	// Models has the requested model, followed by those that the request names as fallbacks or for its
 	// tools. If a call that uses tokens names no model, the first is "".
 	Models []string
+	// UsesTokens is false for a request that only counts tokens, lists models or the like.
+	UsesTokens bool
 	// Deferred reports that the result must be fetched with a later request, because the call sets
 	// background and does not stream.
 	Deferred bool
@@ -45,7 +47,7 @@ func (o *Options) refuse(r *http.Request, pr *parsedRequest) *rejection {
 }
 
 func (pr *parsedRequest) intent() Intent {
-	in := Intent{Body: pr.body}
+	in := Intent{Body: pr.body, UsesTokens: !pr.tokenless}
 	if pr.tokenless {
 		if model := modelInPath(pr.route, pr.api); model != "" {
 			in.Models = []string{model}

@@ -28,7 +28,7 @@ type LimitedError struct {
 // Error names the limit and the time to wait.
 func (e *LimitedError) Error() string {
 	cause := fmt.Sprintf("limit %q of policy %q", e.Decision.LimitName, e.Decision.Policy)
-	if e.ByServer {
+	if e.ByServer || e.Decision.Refusal == policy.Paused {
 		cause = "the server has asked to wait"
 	}
 	if e.Decision.Never {

@@ -46,8 +46,8 @@ func UnaryClient(opt CallOptions) grpc.UnaryClientInterceptor {
 				return withStatus(err)
 			}
 			err := invoke(ctx, method, req, reply, cc, opts...)
-			resumeAt := opt.observe(g, dest, err)
-			if resumeAt.IsZero() || attempt >= opt.MaxAttempts || resumeAt.After(deadline) {
+			resumeAt := opt.observe(ctx, g, dest, err)
+			if resumeAt.IsZero() || attempt >= opt.maxAttempts() || resumeAt.After(deadline) {
 				return err
 			}
 		}
@@ -65,11 +65,11 @@ func StreamClient(opt CallOptions) grpc.StreamClientInterceptor {
 			return nil, withStatus(err)
 		}
 		s, err := open(ctx, desc, cc, method, opts...)
-		opt.observe(g, dest, err)
+		opt.observe(ctx, g, dest, err)
 		if err != nil {
 			return nil, err
 		}
-		return &observedStream{s, func(err error) { opt.observe(g, dest, err) }}, nil
+		return &observedStream{s, func(err error) { opt.observe(ctx, g, dest, err) }}, nil
 	}
 }
 
@@ -98,15 +98,12 @@ func (o *CallOptions) destination(ctx context.Context, cc *grpc.ClientConn, meth
 }
 
 // observe pauses dest if err asks for that, and returns the end of the pause or the zero time.
-func (o *CallOptions) observe(g *gate, dest string, err error) time.Time {
+func (o *CallOptions) observe(ctx context.Context, g *gate, dest string, err error) time.Time {
 	wait, ok := retryDelay(err)
 	if !ok {
 		return time.Time{}
 	}
-	now := time.Now()
-	resumeAt := now.Add(o.clampPause(wait))
-	g.pause(dest, resumeAt, now)
-	return resumeAt
+	return o.pause(ctx, g, dest, wait)
 }
 
 // retryDelay returns the delay in the RetryInfo of err, or false if it is absent or negative.

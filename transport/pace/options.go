@@ -22,6 +22,17 @@ type Options struct {
 	Limiter Checker
 	// Policy names the policy of Limiter to apply. The key is the request's destination.
 	Policy string
+	// Rate is the server's limit, such as "20/s", and makes Policy only a name. The requests of all
+	// processes with the same name and key are spaced evenly, and no period admits more than the count.
+	// It implies SharePauses.
+	//
+	// With a Rate, MaxWait defaults to a minute and MaxAttempts to 3. While Limiter is unavailable,
+	// requests wait and then fail, unless OnError is set.
+	Rate string
+	// SharePauses reports the pauses that a server asks for to Limiter, so that the whole fleet obeys
+	// them. A 429 that names no time then pauses for 1 s, and twice as long at each retry. Limiter must
+	// have the method Pause, and Policy must be pausable.
+	SharePauses bool
 	// Attributes returns further attributes for Limiter from the request's context, such as the
 	// tier and tenant by which a queue orders it.
 	Attributes func(ctx context.Context) map[string]string
@@ -53,12 +64,18 @@ type Options struct {
 const (
 	defaultMaxWait   = 10 * time.Second
 	defaultMaxClosed = time.Hour
+
+	// The defaults with a Rate.
+	rateMaxWait     = time.Minute
+	rateMaxAttempts = 3
 )
 
 // deadline returns the latest time until which a request that starts now may wait.
 func (o *Options) deadline(ctx context.Context, now time.Time) time.Time {
 	wait := o.MaxWait
-	if wait == 0 {
+	if wait == 0 && o.Rate != "" {
+		wait = rateMaxWait
+	} else if wait == 0 {
 		wait = defaultMaxWait
 	}
 	deadline := now.Add(max(0, wait))
@@ -66,6 +83,13 @@ func (o *Options) deadline(ctx context.Context, now time.Time) time.Time {
 		return ctxDeadline
 	}
 	return deadline
+}
+
+func (o *Options) maxAttempts() int {
+	if o.MaxAttempts == 0 && o.Rate != "" {
+		return rateMaxAttempts
+	}
+	return o.MaxAttempts
 }
 
 // clampPause limits a pause that a server requested to between minWait and MaxClosed.

@@ -57,14 +57,14 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		if err != nil {
 			return nil, err
 		}
-		now := time.Now()
-		wait, paused := requestedPause(resp, now)
-		if !paused {
+		wait, paused := requestedPause(resp, time.Now())
+		if !paused && t.shares() && resp.StatusCode == http.StatusTooManyRequests {
+			wait = time.Second << min(attempt-1, 12)
+		} else if !paused {
 			return resp, nil
 		}
-		resumeAt := now.Add(t.clampPause(wait))
-		t.gate.pause(dest, resumeAt, now)
-		if attempt >= t.MaxAttempts || resumeAt.After(deadline) || !canRetry(req, resp.StatusCode) {
+		resumeAt := t.pause(ctx, &t.gate, dest, wait)
+		if attempt >= t.maxAttempts() || resumeAt.After(deadline) || !canRetry(req, resp.StatusCode) {
 			return resp, nil
 		}
 		discard(resp)
@@ -85,11 +85,17 @@ func (t *Transport) base() http.RoundTripper {
 	return t.Base
 }
 
+var defaultPorts = map[string]string{"http": ":80", "https": ":443"}
+
 func (t *Transport) destination(req *http.Request) string {
 	if t.Key != nil {
 		return t.Key(req)
 	}
-	return strings.ToLower(req.URL.Scheme + "://" + req.URL.Host)
+	host := req.URL.Host
+	if t.shares() { // as in the other languages
+		host = strings.TrimSuffix(host, defaultPorts[req.URL.Scheme])
+	}
+	return strings.ToLower(req.URL.Scheme + "://" + host)
 }
 
 // canRetry reports whether req may be sent again after a denial with this status.

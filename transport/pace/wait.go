@@ -15,6 +15,15 @@ import (
 // waitToSend blocks until a request may be sent to dest, but not past deadline. If the request must
 // not be sent, it returns a *LimitedError, an error of Limiter, or an error that wraps that of ctx.
 func (o *Options) waitToSend(ctx context.Context, g *gate, dest string, deadline time.Time) error {
+	if o.shares() {
+		admission, turn, err := o.fleetChecks(ctx, dest)
+		if err != nil {
+			return err
+		}
+		if o.Rate != "" {
+			return o.waitForRate(ctx, g, admission, turn, deadline)
+		}
+	}
 	if err := awaitResume(ctx, g, dest, deadline); err != nil || o.Limiter == nil {
 		return err
 	}

@@ -104,6 +104,8 @@ type Config struct {
 	AddCredits func(context.Context, policy.TopUp) (policy.TopUpResult, error)
 	// Resetter backs /v1/reset.
 	Resetter door.Resetter
+	// Pauser backs /v1/pause.
+	Pauser door.Pauser
 	// Tokens backs /v1/tokens, the access tokens.
 	Tokens Tokens
 	// Breakers backs /v1/breakers and the routes below it.
@@ -236,6 +238,9 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routeMux) {
 	}
 	if cfg.ForgetKey != nil {
 		route(http.MethodPost, "/v1/keys/forget", s.forgetKey(cfg.ForgetKey))
+	}
+	if cfg.Pauser != nil {
+		route(http.MethodPost, "/v1/pause", s.pause(cfg.Pauser))
 	}
 	if cfg.Resetter != nil {
 		route(http.MethodPost, "/v1/reset", s.reset(cfg.Resetter))

@@ -156,6 +156,9 @@ func (f *forwarder) RoundTrip(r *http.Request) (*http.Response, error) {
 		res.Body.Close()
 		return nil, err
 	}
+	if res.StatusCode == http.StatusTooManyRequests {
+		f.sharePause(r.Context(), ex, res)
+	}
 	clean := *res // the transport adds trailers to the original
 	clean.Trailer = nil
 	for name, values := range clean.Header {

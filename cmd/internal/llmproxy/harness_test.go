@@ -89,7 +89,7 @@ func newRig(t *testing.T, policies string, change ...func(*Config)) *rig {
 	r.must(os.WriteFile(r.credentialFile, []byte(providerKey+"\n"), 0o600))
 	r.must(r.upstream.ReadCredential(r.credentialFile, log))
 	spy := spiedNode{r.node, r}
-	cfg := Config{Upstreams: []*Upstream{r.upstream}, Keys: spy, Limiter: spy, Logger: log}
+	cfg := Config{Upstreams: []*Upstream{r.upstream}, Keys: spy, Limiter: spy, Pauser: spy, Logger: log}
 	for _, f := range change {
 		f(&cfg)
 	}

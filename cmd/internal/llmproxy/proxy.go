@@ -12,6 +12,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/storedid"
+	"github.com/drossel-dev/drossel/transport/door"
 	"github.com/drossel-dev/drossel/transport/headers"
 	"github.com/drossel-dev/drossel/transport/llm"
 )
@@ -24,11 +25,12 @@ type Keys interface {
 	Policies() *policy.Set
 }
 
-// Config configures a Proxy. Upstreams, Keys, Limiter and Logger are required.
+// Config configures a Proxy. Upstreams, Keys, Limiter, Pauser and Logger are required.
 type Config struct {
 	Upstreams []*Upstream
 	Keys      Keys
 	Limiter   llm.Limiter
+	Pauser    door.Pauser
 	Logger    *slog.Logger
 
 	// Secret seals the IDs of the objects that providers store. All nodes need the same.
@@ -102,6 +104,7 @@ type exchange struct {
 	customer
 	outcome     outcome // empty until the request is forwarded or refused
 	models      allowedModels
+	pausable    pausableCall
 	filtersList bool // the response is a list of models, not all of which the customer may use
 
 	proxy      *Proxy

@@ -55,6 +55,7 @@ func Routes(n *node.Node, hasOwnToken bool) (web.Config, *prometheus.Registry) {
 		APIKeys:    n,
 		AddCredits: n.AddCredits,
 		Resetter:   access.Resetter(n, n),
+		Pauser:     access.Pauser(n, n),
 		Breakers:   breakerAPI{n},
 		Upgrade:    upgradeAPI{n},
 		Tokens:     tokenAPI{n, hasOwnToken},

@@ -152,6 +152,14 @@ operations:
     body: CheckRequest
     returns: Decision
     errors: [400, 404, 413]
+  POST /v1/pause:
+    id: pause
+    tag: Checks
+    summary: Pause a key
+    description: All nodes deny the key with the refusal `paused`. A running pause is only ever extended, and a reset lifts it.
+    body: PauseRequest
+    returns: PauseResult
+    errors: [400, 404, 413, 415]
   POST /v1/check_batch:
     id: checkBatch
     tag: Checks

@@ -127,7 +127,7 @@ written:
     type: string
     description: Why a queue, a protected backend or a breaker denied the request.
     enum: [client_overloaded,
-           wait_too_long, queue_full, kept_back, backend_full, backend_fails, breaker_by_hand, banned, out_of_credits, unknown]
+           wait_too_long, queue_full, kept_back, backend_full, backend_fails, breaker_by_hand, banned, out_of_credits, paused, unknown]
   Decision:
     type: object
     description: The result of a check. The numbers are those of the limit that denied it, or is closest to doing so.
@@ -493,6 +493,25 @@ written:
       attributes: {$ref: ~Attributes}
       amount: {type: [string, number], description: An exact decimal. A negative amount takes credits back.}
       id: {type: string, description: "The idempotency key, such as the ID of the payment."}
+  PauseRequest:
+    type: object
+    description: A key to pause, named as in its checks. Give at most one of `key`, `key_base64` and `parts`.
+    additionalProperties: false
+    required: [policy, duration]
+    examples: [{policy: partner, key: api.example.com, limit: {rate: 20/s}, duration: 5s}]
+    properties:
+      policy: {type: string, description: "Without `limit`, it must be `pausable`."}
+      key: {type: string, description: The key of a policy with one key attribute.}
+      key_base64: {type: string, contentEncoding: base64, description: A key that is not valid UTF-8.}
+      parts: {$ref: ~KeyParts}
+      attributes: {$ref: ~Attributes}
+      limit: {$ref: ~InlineLimit}
+      duration: {type: string, description: "Such as `5s`, and at most `1h`."}
+  PauseResult:
+    type: object
+    required: [paused_for]
+    properties:
+      paused_for: {type: string, description: "The rest of the key's pause, such as `4.5s`."}
   ResetRequest:
     type: object
     description: A key to reset, named as in a check. Give at most one of `key`, `key_base64` and `parts`.

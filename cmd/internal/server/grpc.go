@@ -59,6 +59,7 @@ func (o *Options) setUpGRPC(ls *listeners, n *node.Node) {
 	ls.grpc = o.newGRPCServer(ls.traces.Hook(ls.shares.hook(ls.gateways.Hook(o.access.hook(ls.grpcAddr)))))
 	if lim := ls.limiter(door.GRPC, n); lim != nil {
 		api.RegisterLending(ls.grpc, lim, access.Lender(n), o.node.Logger)
+		api.RegisterPauser(ls.grpc, access.Pauser(n, n), o.node.Logger)
 	}
 	if r := ls.reservations(door.GRPC, n, n); r != nil {
 		api.RegisterReservations(ls.grpc, reservationsWithPolicies{r, n}, o.node.Logger)

@@ -13,6 +13,12 @@ const (
 	ProtectKey transport.Method = 90
 	// AnnounceHungDisk reports that the sender's disk does not answer.
 	AnnounceHungDisk transport.Method = 91
+	// StorePause asks the owner of a key to pause it.
+	StorePause transport.Method = 100
+	// AnnouncePause reports a pause that its owner has stored.
+	AnnouncePause transport.Method = 101
+	// ReadPauses asks for the longest pause among some keys.
+	ReadPauses transport.Method = 102
 	// AskRoutes is a guest's long poll for changes of the routes.
 	AskRoutes transport.Method = 110
 	// AskLineage asks a guest which lineage it follows.

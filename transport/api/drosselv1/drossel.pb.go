@@ -53,6 +53,8 @@ const (
 	Refusal_REFUSAL_BANNED Refusal = 7
 	// The cost is above the key's prepaid balance.
 	Refusal_REFUSAL_OUT_OF_CREDITS Refusal = 8
+	// A caller has paused the key.
+	Refusal_REFUSAL_PAUSED Refusal = 9
 )
 
 // Enum value maps for Refusal.
@@ -67,6 +69,7 @@ var (
 		6: "REFUSAL_BREAKER_BY_HAND",
 		7: "REFUSAL_BANNED",
 		8: "REFUSAL_OUT_OF_CREDITS",
+		9: "REFUSAL_PAUSED",
 	}
 	Refusal_value = map[string]int32{
 		"REFUSAL_NONE":            0,
@@ -78,6 +81,7 @@ var (
 		"REFUSAL_BREAKER_BY_HAND": 6,
 		"REFUSAL_BANNED":          7,
 		"REFUSAL_OUT_OF_CREDITS":  8,
+		"REFUSAL_PAUSED":          9,
 	}
 )
 
@@ -383,7 +387,8 @@ func (x *CheckRequest) GetCanReserve() bool {
 
 type Limit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// COUNT/PERIOD: "10/min", "20/s", "10/250ms". "17/3s sliding" is a sliding window.
+	// COUNT/PERIOD: "10/min", "20/s", "10/250ms". "17/3s sliding" is a sliding window, and "17/3s paced"
+	// a pacer, whose burst is the number of requests that may wait.
 	Rate string `protobuf:"bytes,1,opt,name=rate,proto3" json:"rate,omitempty"`
 	// The capacity of the bucket. Absent means the rate's count; 0 blocks everything.
 	Burst         *int64 `protobuf:"varint,2,opt,name=burst,proto3,oneof" json:"burst,omitempty"`
@@ -3507,7 +3512,7 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	" \x01(\rR\x05which\x12\x1c\n" +
 	"\tremaining\x18\v \x01(\x03R\tremaining\x12\x1f\n" +
 	"\vreset_after\x18\f \x01(\x03R\n" +
-	"resetAfter*\xe7\x01\n" +
+	"resetAfter*\xfb\x01\n" +
 	"\aRefusal\x12\x10\n" +
 	"\fREFUSAL_NONE\x10\x00\x12\x19\n" +
 	"\x15REFUSAL_WAIT_TOO_LONG\x10\x01\x12\x16\n" +
@@ -3517,7 +3522,8 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x15REFUSAL_BACKEND_FAILS\x10\x05\x12\x1b\n" +
 	"\x17REFUSAL_BREAKER_BY_HAND\x10\x06\x12\x12\n" +
 	"\x0eREFUSAL_BANNED\x10\a\x12\x1a\n" +
-	"\x16REFUSAL_OUT_OF_CREDITS\x10\b*\xfb\x02\n" +
+	"\x16REFUSAL_OUT_OF_CREDITS\x10\b\x12\x12\n" +
+	"\x0eREFUSAL_PAUSED\x10\t*\xfb\x02\n" +
 	"\tDecidedBy\x12\x16\n" +
 	"\x12DECIDED_BY_UNKNOWN\x10\x00\x12\x14\n" +
 	"\x10DECIDED_BY_OWNER\x10\x01\x12\x14\n" +

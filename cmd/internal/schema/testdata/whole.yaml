@@ -9,7 +9,7 @@ prices: {by: model, "large-*": {input_tokens: 3, output_tokens: "15.25"}, 7: {im
     media: {image_output: 30}, tools: {web_search: 0.01},
     service_tiers: {flex: {input_tokens: 1.5, above: {128000: {input_tokens: 3}}}}},
   default: {input_tokens: 0.2, output_tokens: 0.0008}}
-llm_proxy: {refuse_unknown_ids: true, refuse_unpriced: false,
+llm_proxy: {refuse_unknown_ids: true, refuse_unpriced: false, pause: partner,
   allowed_models: {default: [], tiers: {paid: ["*"]}, tenants: {7: [small-1]}, users: {}, keys: {}}}
 exempt:
   - {route: [/healthz, /readyz]}
@@ -19,6 +19,7 @@ policies:
   moved: {key: [user], redis_keys: ["rl:<user>"], unlimited: true}
   queued: {key: [], limits: [{rate: 5/s}], max_wait: 2s, fair_by: [tenant, "user|ip"], protect: false, tiers: {free: {share: 0.5, keep_back: 30%}}}
   login: {key: [user], limits: [{rate: 5/min}], block_for: 15m}
+  partner: {key: [upstream, model], limits: [{rate: 5/s}], pausable: true}
   backend: {key: [model], protect: true}
   bounded: {key: [], protect: {in_flight: 1k, errors: 2.5%, breaker: 100%}}
   anonymous: {when: {user: absent}, key: [ip], limits: [{rate: 30/min}]}

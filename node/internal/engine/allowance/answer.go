@@ -99,6 +99,9 @@ func (l *ledger) addShare(part int, s *session, id bucket.ID, t Terms, nodes int
 	if h := ps.hintFor(id); l.Elapsed() < h.excludedUntil || (h.group != nil && h.group != t.Group) {
 		return false
 	}
+	if l.withholds != nil && l.withholds(part, id, t.Group, now) {
+		return false
+	}
 	if _, room := l.measure(part, id, t, now); room < grantBudgets*budget {
 		return false
 	}

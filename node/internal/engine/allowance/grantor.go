@@ -40,6 +40,11 @@ func NewGrantor(
 	return g
 }
 
+// Withhold grants no allowances for the keys of which f is true. Call it before the node starts.
+func (g *Grantor) Withhold(f func(part int, id bucket.ID, g *table.Group, now bucket.Instant) bool) {
+	g.withholds = f
+}
+
 // IsActive reports whether any node has ever sent a report. Until then, operations need not call Enter.
 // The first report of a node is granted nothing, which gives those in progress time to end.
 func (g *Grantor) IsActive() bool { return g.active.Load() }

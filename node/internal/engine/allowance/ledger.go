@@ -20,6 +20,8 @@ type ledger struct {
 	maxShares int64
 	// notify asks a node to return the allowance of a key. It does not block, and may fail.
 	notify func(node string, id bucket.ID)
+	// withholds, if not nil, reports whether a key must get no allowance.
+	withholds func(part int, id bucket.ID, g *table.Group, now bucket.Instant) bool
 
 	parts    []partition
 	shares   atomic.Int64

@@ -20,11 +20,14 @@ const mark = 0x6e61622061207369
 
 // ID returns the bucket that holds the ban of a key's bucket. Both are in the same partition, so they
 // have one owner, and move and fail together.
+func ID(key bucket.ID) bucket.ID { return Beside(key, mark) }
+
+// Beside returns another ID in the partition of key, a different one for each mark.
 //
 // The partition follows from the xxhash64 of an ID. Searching for an ID with the same partition would
-// take microseconds for each request. So ID changes the first word, and solves for the second word that
+// take microseconds for each request. So Beside changes the first word, and solves for the second word that
 // restores the state of the hash.
-func ID(key bucket.ID) bucket.ID {
+func Beside(key bucket.ID, mark uint64) bucket.ID {
 	b := key.Bytes()
 	first, second := binary.LittleEndian.Uint64(b[:8]), binary.LittleEndian.Uint64(b[8:])
 	binary.LittleEndian.PutUint64(b[:8], first^mark)

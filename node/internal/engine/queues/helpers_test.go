@@ -12,6 +12,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/cluster/peers"
+	"github.com/drossel-dev/drossel/node/internal/engine/pauses"
 	"github.com/drossel-dev/drossel/ring"
 	"github.com/drossel-dev/drossel/transport"
 	"github.com/drossel-dev/drossel/transport/mem"
@@ -51,7 +52,7 @@ func newNodes(t *testing.T, names ...string) []*testNode {
 		if n.owned, err = table.New(1, 1<<20, n.limits, table.Lending{}); err != nil {
 			t.Fatal(err)
 		}
-		n.server, n.client = New(n.cl, n.owned)
+		n.server, n.client = New(n.cl, n.owned, pauses.NewStore(n.owned, n.limits))
 		if _, err := host.Listen(n); err != nil {
 			t.Fatal(err)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/protect"
 	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/engine/pauses"
 	"github.com/drossel-dev/drossel/transport"
 )
 
@@ -132,7 +133,16 @@ func (r *limitResource) isRetry(e *entry) bool {
 	return e.Booking != 0 && s.owned.IsBooked(s.cl.PartitionOf(e.ID), e.Booking, s.cl.Now())
 }
 
+func (r *limitResource) pause(e *entry) pauses.State {
+	s := r.queue.server
+	return s.pauses.State(s.cl.PartitionOf(e.ID), e.ID, e.group, s.cl.Now())
+}
+
 func (r *limitResource) admits(_ time.Duration, e *entry) (bool, time.Duration) {
+	// While a key resumes, the next turn is known only when the last grant has been used.
+	if pause := r.pause(e); pause.Wait > 0 || (pause.Resuming && r.grants > 0 && e.Patience > 0) {
+		return false, pause.Wait
+	}
 	granted := 1.0
 	if e.Patience == 0 && r.queue.waiting.Len() == 1 && !r.keepsBack(e) {
 		// A grant may be consumed but not yet reported. It would count twice against a request that
@@ -152,11 +162,12 @@ func (r *limitResource) admits(_ time.Duration, e *entry) (bool, time.Duration) 
 
 func (r *limitResource) estimate(_ time.Duration, e *entry) (wait time.Duration, t transport.Turn) {
 	own, which := r.peek(e, e.Costs)
+	pause := r.pause(e)
 	if r.queue.kind == transport.ForPlace {
 		wait = r.queue.estimateSlotWait(e)
 		t.RetryAfter = max(2*wait, time.Second)
 	} else {
-		wait = r.estimateTokenWait(e)
+		wait = max(r.estimateTokenWait(e), pause.Wait)
 		t.RetryAfter = max(wait, time.Millisecond)
 	}
 	if !own.Allowed && e.group.Limits()[which].MaxWait > 0 {
@@ -164,6 +175,10 @@ func (r *limitResource) estimate(_ time.Duration, e *entry) (wait time.Duration,
 	}
 	t.Which, t.ResetAfter = uint8(which), own.ResetAfter
 	switch {
+	case pause.Paused:
+		t.Refusal = uint8(policy.Paused)
+		t.ResetAfter = max(t.ResetAfter, pause.Wait)
+		return wait, t
 	case own.Allowed && r.keepsBack(e) && r.queue.waiting.First() == &e.waiter:
 		t.Refusal = uint8(policy.KeptBack)
 	case own.Allowed || e.Patience > 0:

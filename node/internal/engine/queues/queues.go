@@ -5,13 +5,16 @@ import (
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/cluster/peers"
+	"github.com/drossel-dev/drossel/node/internal/engine/pauses"
 	"github.com/drossel-dev/drossel/transport"
 )
 
 // New returns both sides of a node's queues, connected to each other and to the node's peers. owned
 // holds the buckets of the keys that the node owns. Call New before the first peer can connect.
-func New(cl *cluster.Cluster, owned *table.Table) (*Server, *Client) {
-	s := &Server{cl: cl, owned: owned, queues: make(map[bucket.ID]*keyQueue), connected: make(map[Sender]bool)}
+func New(cl *cluster.Cluster, owned *table.Table, paused *pauses.Store) (*Server, *Client) {
+	s := &Server{
+		cl: cl, owned: owned, pauses: paused, queues: make(map[bucket.ID]*keyQueue), connected: make(map[Sender]bool),
+	}
 	c := &Client{
 		cl: cl, wake: make(chan struct{}, 1),
 		requests: make(map[uint64]*Request), backends: make(map[bucket.ID]*backendState), refusals: make(refusalCache),

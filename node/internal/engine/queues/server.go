@@ -10,6 +10,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/protect"
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/engine/pauses"
 	"github.com/drossel-dev/drossel/transport"
 )
 
@@ -28,9 +29,10 @@ type Sender interface{ Answer(transport.Turn) }
 // timer. All methods are safe for concurrent use, but none may be called while a partition of the
 // table is locked.
 type Server struct {
-	cl    *cluster.Cluster
-	owned *table.Table
-	count atomic.Int64 // len(queues), so that checks skip the lock while there are no queues
+	cl     *cluster.Cluster
+	owned  *table.Table
+	pauses *pauses.Store
+	count  atomic.Int64 // len(queues), so that checks skip the lock while there are no queues
 
 	mu        sync.Mutex // guards the following, and every queue
 	queues    map[bucket.ID]*keyQueue

@@ -301,7 +301,7 @@ func TestServerThatCannotDecideRedirects(t *testing.T) {
 }
 
 func TestNotificationsDoNotAllocateWithoutQueues(t *testing.T) {
-	s, _ := New(cluster.New(cluster.Config{Partitions: 1}), nil)
+	s, _ := New(cluster.New(cluster.Config{Partitions: 1}), nil, nil)
 	allocs := testing.AllocsPerRun(100, func() {
 		s.Took(key, 1)
 		s.Freed(key)

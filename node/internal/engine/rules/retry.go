@@ -10,7 +10,7 @@ import (
 // BoundRetry shortens the wait of a denial to the expiry of a temporary override, if the denying limit
 // is relaxed then. The wait stays at least as long as the rest of the key's ban.
 func (k *Key) BoundRetry(d *policy.Decision, ban time.Duration) {
-	if !d.Allowed && k.Plan.below != nil {
+	if !d.Allowed && k.Plan.below != nil && d.Refusal != policy.Paused {
 		k.boundRetry(d, ban)
 	}
 }

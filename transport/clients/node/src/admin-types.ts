@@ -86,6 +86,7 @@ export interface Usage {
   limits: LimitUsage[];
   overrideExpiresAt?: string;
   bannedUntil?: string;
+  pausedUntil?: string;
   assumptions?: string[];
 }
 

@@ -5,8 +5,8 @@ import { Dispatcher, type Sender } from "./dispatcher.js";
 import { asError, defaultOnError, isOutage, isOverload, overloaded } from "./errors.js";
 import { checkNames, checkTypes, wrong } from "./options.js";
 import {
-  ANY_WAIT_MS, CHECK, type CheckOptions, encode, type Encoded, REFUND, type RefundOptions, RESERVE, type ReserveOptions,
-  RESET, type ResetOptions,
+  ANY_WAIT_MS, CHECK, type CheckOptions, duration, encode, type Encoded, PAUSE, type PauseOptions, REFUND,
+  type RefundOptions, RESERVE, type ReserveOptions, RESET, type ResetOptions,
 } from "./request.js";
 import { type Held, hold, type Reservation } from "./reservation.js";
 import { atMost, sleep } from "./sleep.js";
@@ -102,6 +102,17 @@ export class Drossel {
       } else {
         this.#denials?.clear(performance.now());
       }
+    }
+  }
+
+  /** Has all nodes deny a key for a while. It needs the `limit` of the key's checks, or a `pausable` policy. */
+  async pause(policy: string, options: PauseOptions): Promise<void> {
+    checkNames(options, PAUSE);
+    const { body } = encode(policy, options, { duration: duration("durationMs", options.durationMs) });
+    try {
+      await this.#sender.post("/v1/pause", body, { idempotent: true, signal: options.signal });
+    } finally {
+      this.#denials?.clear(performance.now());
     }
   }
 

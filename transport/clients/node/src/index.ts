@@ -6,8 +6,11 @@ export type { Decision, HttpResponse, Identity } from "./decision.js";
 export { DrosselError } from "./errors.js";
 export { decisionOf, identityOf } from "./guard.js";
 export type { LimitOptions } from "./limit-options.js";
+export { pacedFetch, type PacedFetchOptions } from "./paced-fetch.js";
 export type {
-  Amounts, Attributes, CheckOptions, HeaderStyle, HttpRequest, Key, RefundOptions, ReserveOptions, ResetOptions,
+  Amounts, Attributes, CheckOptions, HeaderStyle, HttpRequest, Key, PauseOptions, RefundOptions, ReserveOptions,
+  ResetOptions,
 } from "./request.js";
 export type { Outcome, Reservation, SettleOptions } from "./reservation.js";
 export type { TlsOptions } from "./transport.js";
+export { LimitedError } from "./turns.js";

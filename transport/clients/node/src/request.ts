@@ -82,6 +82,11 @@ export interface ResetOptions extends Target {
   inline?: boolean;
 }
 
+export interface PauseOptions extends Target, Pick<Charge, "limit"> {
+  /** At most an hour. A running pause is only ever extended. */
+  durationMs: number;
+}
+
 // The names of each call's options.
 const TARGET = ["key", "attributes", "signal"];
 const CHARGE = [...TARGET, "limit", "cost", "costs", "requestId"];
@@ -89,6 +94,7 @@ export const CHECK = [...CHARGE, "maxWaitMs", "http", "checkOnly"];
 export const RESERVE = [...CHARGE, "maxWaitMs", "http", "known", "lifeMs"];
 export const REFUND = [...CHARGE, "agoMs"];
 export const RESET = [...TARGET, "name", "inline"];
+export const PAUSE = [...TARGET, "limit", "durationMs"];
 
 /** The longest that any policy lets a request wait. */
 export const ANY_WAIT_MS = 600_000;

@@ -7,7 +7,7 @@ import type { Amounts, HttpRequest, Key } from "./request.js";
 /** A call that the fake has received. Fields that the call did not set are absent. */
 export interface RecordedCall {
   /** `wait` and the middlewares record a `check`. */
-  operation: "check" | "refund" | "reset" | "reserve" | "extend" | "settle" | "cancel";
+  operation: "check" | "refund" | "reset" | "pause" | "reserve" | "extend" | "settle" | "cancel";
   policy?: string;
   /** For a middleware without a key function, the client's address. */
   key?: string | string[];

@@ -25,6 +25,7 @@ policies:
   slots: {key: [client], limits: {in_flight: 1}}
   metered: {key: [account], limits: {tokens: 1M/month}, usage: true}
   prepaid: {key: [wallet], limits: {tokens: {credits: 5}}}
+  partner: {key: [origin], when: {route: /partner}, limits: {requests: 100/s}, max_wait: 1m, pausable: true}
 """
 
 FUTURE = datetime(datetime.now(UTC).year + 2, 1, 1, tzinfo=UTC)

@@ -17,6 +17,7 @@ from ._request import (
     Call,
     CheckOptions,
     Json,
+    PauseOptions,
     RefundOptions,
     ResetOptions,
     check_type,
@@ -76,6 +77,13 @@ class Core:
                 self.denials.forget(call.subject)
             else:
                 self.denials.clear(time.monotonic())
+
+    async def pause(self, policy: str, duration: float, options: Mapping[str, object]) -> None:
+        call = encode(policy, options, PauseOptions, duration=duration)
+        try:
+            await self.transport.update(Request("/v1/pause", call.body, idempotent=True))
+        finally:
+            self.denials.clear(time.monotonic())
 
     async def reset(self, policy: str, options: Mapping[str, object]) -> None:
         call = encode(policy, options, ResetOptions)

@@ -76,6 +76,7 @@ class Usage:
     """What was assumed for missing attributes, such as the tier."""
     banned_until: datetime.datetime | None = None
     override_expires_at: datetime.datetime | None = None
+    paused_until: datetime.datetime | None = None
 
 
 @dataclass(frozen=True, kw_only=True)

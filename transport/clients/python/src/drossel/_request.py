@@ -88,6 +88,11 @@ class RefundOptions(_Charge, total=False):
     """Seconds since the check. Set it unless the request failed at once, or too much is refunded."""
 
 
+class PauseOptions(_Target, total=False):
+    limit: InlineLimit | None
+    """That of the key's checks. Without it, the policy must be `pausable`."""
+
+
 class ResetOptions(_Target, total=False):
     name: str | None
     """The one limit to reset. Default: all of the policy."""
@@ -141,7 +146,7 @@ def encode(policy: str | None, options: Mapping[str, Any], kind: type, pattern: 
         fields["cost"] = _integer("cost", fields["cost"])
     for name in fields.keys() & {"costs", "known"}:
         fields[name] = amounts(name, fields[name])
-    for name in fields.keys() & {"max_wait", "life", "ago"}:
+    for name in fields.keys() & {"max_wait", "life", "ago", "duration"}:
         fields[name] = f"{math.ceil(seconds(name, fields[name]) * 1000)}ms"
     target = [fields.get(name) for name in ("policy", "key", "parts", "attributes")]
     if pattern:

@@ -12,7 +12,7 @@ from ._cluster import Cluster
 from ._core import DEFAULT_MAX_PENDING, DEFAULT_TIMEOUT, DEFAULT_URL, Core
 from ._decision import Decision
 from ._hold import Hold, outcome
-from ._request import Amounts, CheckOptions, RefundOptions, ReserveOptions, ResetOptions, encode
+from ._request import Amounts, CheckOptions, PauseOptions, RefundOptions, ReserveOptions, ResetOptions, encode
 from ._runtime import Threads, run
 
 
@@ -113,6 +113,10 @@ class Drossel:
     def refund(self, policy: str | None, **options: Unpack[RefundOptions]) -> None:
         """Returns the cost of an allowed check. If no node answers, the refund is lost and `on_error` is called."""
         run(self._core.refund(policy, options))
+
+    def pause(self, policy: str, duration: float, **options: Unpack[PauseOptions]) -> None:
+        """Has all nodes deny a key for some seconds, at most 3,600. It raises if no node answers."""
+        run(self._core.pause(policy, duration, options))
 
     def reset(self, policy: str, **options: Unpack[ResetOptions]) -> None:
         """Resets the counts of a key. It raises if no node answers."""

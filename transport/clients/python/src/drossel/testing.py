@@ -31,7 +31,7 @@ class Call:
     """A call that the client would have sent."""
 
     op: str
-    """One of `check`, `refund`, `reset`, `reserve`, `begin`, `extend`, `settle` and `cancel`."""
+    """One of `check`, `refund`, `reset`, `pause`, `reserve`, `begin`, `extend`, `settle` and `cancel`."""
     policy: str | None
     key: str | tuple[str, ...] | None
     """The key, or the client's address if a middleware limits by that."""
