@@ -86,7 +86,7 @@ func startOutgoingWorkers(t *testing.T, nodes []*daemon, count int) (all []outgo
 }
 
 func dialOutgoing(t *testing.T, cfg api.ClientConfig) *api.Client {
-	c, err := api.NewClient(cfg)
+	c, err := api.Dial(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
