@@ -100,7 +100,6 @@ func TestNodeClient(t *testing.T) {
 }
 
 // TestNodeQuickStart installs the package into an empty project, and follows the quick start there.
-// It also runs the README's example.
 func TestNodeQuickStart(t *testing.T) {
 	machine.Heavy(t)
 	const page = "cmd/drossel/docs/start/node.md"
@@ -118,15 +117,6 @@ func TestNodeQuickStart(t *testing.T) {
 	}
 	runNodeTool(t, project, "bash", "-ec", install)
 
-	examples := blocksOf(t, "js", "README.md")
-	if len(examples) != 1 {
-		t.Fatalf("the README has %d examples in JavaScript, want 1", len(examples))
-	}
-	start.files["readme.mjs"] = examples[0].text
-	start.commands += `drossel serve --policy limits.yaml 2> drossel.log & node readme.mjs &
-		until curl -sf 127.0.0.1:7080/readyz && : < /dev/tcp/127.0.0.1/8080; do sleep 0.05; done &> /dev/null
-		for i in 1 2 3 4; do curl -s -o /dev/null -w 'readme %{http_code}\n' 127.0.0.1:8080; done`
-	start.output = append(start.output, "readme 200", "readme 429")
 	if line, ok := firstMissing(start.follow(t, "cp -a '"+project+"'/. .\n"), start.output); ok {
 		t.Errorf("the commands do not print %q", line)
 	}

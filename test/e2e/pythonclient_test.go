@@ -57,7 +57,7 @@ func TestPythonClient(t *testing.T) {
 }
 
 // TestPythonQuickStart installs the package into an empty project, and follows the quick start there.
-// It also runs the examples of the README and of the testing guide.
+// It also runs a Flask app, and the example of the testing guide.
 func TestPythonQuickStart(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
@@ -72,19 +72,23 @@ func TestPythonQuickStart(t *testing.T) {
 	patiently := strings.NewReplacer(`:7080"])`, `:7080"], timeout=30)`).Replace
 	start.files["app.py"] = patiently(start.files["app.py"])
 
-	examples := blocksOf(t, "python", "README.md")
-	if len(examples) != 1 {
-		t.Fatalf("the README has %d examples in Python, want 1", len(examples))
-	}
-	start.files["readme.py"] = patiently(examples[0].text)
+	start.files["site_app.py"] = patiently(`
+from drossel import Drossel
+from drossel.wsgi import Limit
+from flask import Flask
+
+app = Flask(__name__)
+app.wsgi_app = Limit(app.wsgi_app, Drossel(["http://127.0.0.1:7080"]), policy="api")
+app.get("/")(lambda: "hello")
+`)
 	start.files["test_app.py"] = blocksOf(t, "python", "cmd/drossel/docs/guides/testing.md")[0].text
 	start.commands += `.venv/bin/python -m pytest -q test_app.py
 		drossel serve --policy limits.yaml 2> drossel.log &
-		.venv/bin/python -m flask --app readme run --port 8080 &> flask.log &
+		.venv/bin/python -m flask --app site_app run --port 8080 &> flask.log &
 		until curl -sf 127.0.0.1:7080/readyz && : < /dev/tcp/127.0.0.1/8080; do sleep 0.05; done &> /dev/null
-		for i in 1 2 3 4; do curl -s -o /dev/null -w 'readme %{http_code}\n' 127.0.0.1:8080; done
+		for i in 1 2 3 4; do curl -s -o /dev/null -w 'flask %{http_code}\n' 127.0.0.1:8080; done
 		ls .venv/lib/*/site-packages/drossel`
-	start.output = append(start.output, "2 passed…", "readme 200", "readme 429", "py.typed")
+	start.output = append(start.output, "2 passed…", "flask 200", "flask 429", "py.typed")
 	if line, ok := firstMissing(start.follow(t, setup), start.output); ok {
 		t.Errorf("the commands do not print %q", line)
 	}

@@ -66,34 +66,45 @@ func TestReadme(t *testing.T) {
 	t.Run("program", func(t *testing.T) { tryProgram(t, home, env...) })
 }
 
-// readmeProgram returns the source of the README's Go program.
+// readmeProgram returns a program around the README's lines of Go.
 func readmeProgram(t *testing.T) string {
-	program, _ := readmeGo(t)
-	return program
-}
-
-// readmeGo returns the README's Go program, and its lines that are a gateway to language models.
-func readmeGo(t *testing.T) (program, gateway string) {
 	t.Helper()
 	blocks := blocksOf(t, "go", "README.md")
-	if len(blocks) != 2 || !strings.HasPrefix(blocks[0].text, "package main") {
-		t.Fatalf("%d blocks of Go in the README, want a program and a gateway", len(blocks))
+	if len(blocks) != 1 {
+		t.Fatalf("%d blocks of Go in the README, want 1", len(blocks))
 	}
-	return blocks[0].text, blocks[1].text
+	return `package main
+
+import (
+	"log"
+	"net/http"
+
+	"github.com/drossel-dev/drossel/node/limit"
+)
+
+func main() {
+	hello := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("hello\n")) })
+	` + blocks[0].text + `
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+`
 }
 
-// TestReadmeGateway: the README's gateway to language models limits each customer by the tokens that his calls have used.
-func TestReadmeGateway(t *testing.T) {
+// TestGuideGateway checks that the guide's gateway to language models limits each customer by the tokens that they used.
+func TestGuideGateway(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
-	_, gateway := readmeGo(t)
-	page, err := os.ReadFile(filepath.Join(repo(t), "README.md"))
+	const guide = "cmd/drossel/docs/guides/llm-budgets.md"
+	gateway := blocksOf(t, "go", guide)[1].text
+	page, err := os.ReadFile(filepath.Join(repo(t), guide))
 	if err != nil {
 		t.Fatal(err)
 	}
 	chat := regexp.MustCompile("`(chat: {.*})`").FindSubmatch(page)
 	if chat == nil {
-		t.Fatal("the README has no policy for it")
+		t.Fatal("the guide has no policy for it")
 	}
 	api, at := httptest.NewServer(new(provider.Provider)), freeAddress(t)
 	defer api.Close()
@@ -192,7 +203,7 @@ wait $!`)
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	for _, want := range []string{"HTTP/1.1 200 OK", "hello", "HTTP/1.1 429 Too Many Requests", "Retry-After: ", "Ratelimit-Policy: \"default\";q=3;w=60",
+	for _, want := range []string{"HTTP/1.1 200 OK", "hello", "HTTP/1.1 429 Too Many Requests", "Retry-After: ", "Ratelimit-Policy: \"inline\";q=3;w=60",
 		"address already in use"} {
 		if !strings.Contains(strings.ToLower(string(out)), strings.ToLower(want)) {
 			t.Errorf("no %q in\n%s", want, out)
@@ -200,7 +211,7 @@ wait $!`)
 	}
 }
 
-// TestReadmeMember makes the cluster example that the README links to a member of a cluster, operates it with the drossel
+// TestReadmeMember makes the cluster example that the manual links to a member of a cluster, operates it with the drossel
 // command, and ends it by SIGTERM while the other member is asked for its keys. No check is decided by a fallback.
 func TestReadmeMember(t *testing.T) {
 	machine.Heavy(t)
