@@ -141,3 +141,21 @@ func TestRepetitionKeepsLimitsOfUnlinkedPolicy(t *testing.T) {
 			first, addLimit{Policy: 1, Limit: tokenQuota("b", 50)}, toggleWith{}, first, settle{Of: 1, Tokens: 20}))
 	}
 }
+
+// The user's limit denies only until the override ends, and that of the organization forever.
+func TestExtensionReportsTheLongestDenial(t *testing.T) {
+	small := []Limit{{Name: "a", Unit: "tokens", Rate: "2001/min", Burst: 60}}
+	large := []Limit{{Name: "a", Unit: "tokens", Rate: "10001/s"}}
+	replay(t, sequence{
+		Target: onNode,
+		Config: Config{Policies: []Policy{
+			{Name: "user", Key: "user", With: "org", Limits: large, Tiers: map[string]Layer{"free": {Limits: small, Replace: true}}},
+			{Name: "org", Key: "org", Limits: small},
+		}},
+		Steps: []step{
+			reserve{Label: 1, User: "bob", Tokens: 1},
+			temporaryOverride{Override: override{User: "bob", Layer: Layer{Tier: "free"}}, For: time.Minute},
+			extend{Of: 1, Tokens: 150},
+		},
+	})
+}
