@@ -48,10 +48,12 @@ func Set(attributes map[string]string, target, pattern string) {
 
 // pathOf returns a request target without its origin and query.
 func pathOf(target string) string {
-	if end := strings.IndexAny(target, "?#"); end >= 0 {
-		target = target[:end]
+	target, _, _ = strings.Cut(target, "?")
+	target, _, _ = strings.Cut(target, "#")
+	if strings.HasPrefix(target, "/") {
+		return target
 	}
-	if _, rest, ok := strings.Cut(target, "://"); ok && target[0] != '/' {
+	if _, rest, ok := strings.Cut(target, "://"); ok {
 		_, path, _ := strings.Cut(rest, "/")
 		return "/" + path
 	}
@@ -64,8 +66,11 @@ func SetRequest(attributes map[string]string, r *http.Request) {
 	if slash := strings.IndexByte(r.Pattern, '/'); slash >= 0 {
 		pattern = r.Pattern[slash:] // without method and host
 	}
-	path := r.URL.EscapedPath()
 	sent := pathOf(r.RequestURI)
+	path := sent
+	if sent != r.URL.Path || r.URL.RawPath != "" { // it has escapes, or was rewritten
+		path = r.URL.EscapedPath()
+	}
 	prefix := strippedPrefix(sent, path)
 	if prefix == "" {
 		Set(attributes, path, pattern)
