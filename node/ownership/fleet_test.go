@@ -193,7 +193,7 @@ func (f *fleet) wantOneDecider(t *testing.T) {
 //	go test -run TestFleetHasOneDecider -v -ownership.runs 1000
 //	go test -run TestFleetHasOneDecider -v -ownership.runs 1 -ownership.seed 17 -ownership.trace
 func TestFleetHasOneDecider(t *testing.T) {
-	runs := cmp.Or(*runsFlag, machine.Some(t, 2, 2, 20))
+	runs := cmp.Or(*runsFlag, machine.Seeds(2, 6, 20))
 	recoveries, waiting, extinct := 0, 0, 0
 	for i := range uint64(runs) {
 		seed := *seedFlag + i

@@ -34,6 +34,18 @@ func Some(t testing.TB, short, race, full int) int {
 	return Few(short, full)
 }
 
+// Seeds is like [Few], for a test whose seeds take seconds each. Only test/run --all runs all of
+// them, and the race detector never more than short.
+func Seeds(short, full, all int) int {
+	switch {
+	case Race:
+		return short
+	case All():
+		return all
+	}
+	return Few(short, full)
+}
+
 // SkipRace skips a test that takes too long with the race detector, or that counts allocations.
 func SkipRace(t testing.TB) {
 	t.Helper()

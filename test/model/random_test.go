@@ -49,7 +49,7 @@ func TestRandomSequences(t *testing.T) {
 			if !(featureSet{}).with(forced...).isComparable(run.target) {
 				t.Skip("the target does not support these features")
 			}
-			first, count := *seedFlag, machine.Some(t, run.count/10, run.count/10, run.count)
+			first, count := *seedFlag, machine.Seeds(run.count/10, run.count/2, run.count)
 			if *explore > 0 {
 				if count = *explore; first == 0 {
 					first = machine.Rand(t, 0).IntN(1 << 30)

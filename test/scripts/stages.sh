@@ -90,12 +90,12 @@ sequential="./test/model ./node/ownership ./test/arch ./bucket/lease ./bucket/pr
 # concurrent matches code that starts goroutines, shares memory, or runs nodes.
 concurrent='^[[:space:]]*go [a-zA-Z]|\.Go\(|"(sync|sync/atomic|testing/synctest|.*/drossel/node)"'
 # asks_for_mode matches tests that depend on the mode.
-asks_for_mode='machine\.(Full|All|Few|Some|Heavy|Exhaustive)\(|mutate\.Run\('
+asks_for_mode='machine\.(Full|All|Few|Some|Seeds|Heavy|Exhaustive)\(|mutate\.Run\('
 
 # race_mode prints the mode of the tests with the race detector. Only --all runs long ones.
 race_mode() { if [ "$mode" = --all ]; then echo full; fi; }
 
-background_race() { echo "$(race_mode) -race -cpu 1 ./test/sim"; }
+background_race() { echo "$(race_mode) ${race_flags[*]} -cpu 1 ./test/sim"; }
 
 stage_race() {
 	relax_gc
@@ -142,8 +142,9 @@ stage_modules() {
 
 stage_release() {
 	enable_long_tests
+	relax_gc
 	step "build a release and run its contents"
-	(relax_gc && check_module cmd/release)
+	check_module cmd/release
 	(cd cmd/release && tests -timeout 10m ./...)
 }
 
@@ -153,6 +154,7 @@ stage_soak() {
 }
 
 stage_benchmarks() {
+	relax_gc
 	step "each benchmark once"
 	tests -run '^$' -bench . -benchtime 1x -short $(packages_with Benchmark)
 }

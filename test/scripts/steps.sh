@@ -34,6 +34,9 @@ missing_prerequisite() { # its name, and how to get it
 # tests runs go test, and logs its output for the summary. A failure does not end the stage. vet is a step of its own.
 tests() { go test -vet=off "$@" 2>&1 | tee -a "$temp/log" || record_failure; }
 
+# The race detector compiles everything again, and its reports need no debug information.
+race_flags=(-race -gcflags=all=-dwarf=false)
+
 # race runs go test with the race detector: race FLAG... -- PACKAGE...
 # Packages that use testing/synctest get one thread. In Go 1.26 the timers of a bubble share one
 # context of the race detector, which crashes if two threads fire timers at the same moment.
@@ -47,8 +50,8 @@ race() {
 	for package; do
 		if grep -qs '"testing/synctest"' "$package"/*_test.go; then bubbles+=("$package"); else plain+=("$package"); fi
 	done
-	[ ${#bubbles[@]} = 0 ] || tests -race -cpu 1 "${flags[@]}" "${bubbles[@]}"
-	[ ${#plain[@]} = 0 ] || tests -race "${flags[@]}" "${plain[@]}"
+	[ ${#bubbles[@]} = 0 ] || tests "${race_flags[@]}" -cpu 1 "${flags[@]}" "${bubbles[@]}"
+	[ ${#plain[@]} = 0 ] || tests "${race_flags[@]}" "${flags[@]}" "${plain[@]}"
 }
 
 has_race_detector() {

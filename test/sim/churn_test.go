@@ -31,7 +31,7 @@ func TestChurnLeaksNothing(t *testing.T) {
 		}
 		come(0) // what the first needs stays
 		goroutines, heap := f.footprint()
-		n := cmp.Or(*comings, machine.Some(t, 1, 1, 20))
+		n := cmp.Or(*comings, machine.Seeds(1, 5, 20))
 		for i := range n {
 			come(1 + i)
 		}

@@ -251,7 +251,7 @@ func fleetSeeds(t *testing.T) func(yield func(uint64) bool) {
 			yield(*seed)
 			return
 		}
-		for s := range uint64(cmp.Or(*fleets, machine.Some(t, 1, 1, 5))) {
+		for s := range uint64(cmp.Or(*fleets, machine.Seeds(1, 2, 5))) {
 			if !yield(s + 1) {
 				return
 			}

@@ -13,7 +13,7 @@ import (
 
 // TestCrash: a crash costs what the owner had debited since its last snapshot, and never more than a burst.
 func TestCrash(t *testing.T) {
-	for seed := uint64(1); seed <= uint64(machine.Some(t, 1, 1, 5)); seed++ {
+	for seed := uint64(1); seed <= uint64(machine.Seeds(1, 2, 5)); seed++ {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFleet(t, seed, fleetGroups(), nil)
 			for i := range 3 {

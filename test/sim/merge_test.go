@@ -154,7 +154,7 @@ func withAndWithoutDisks(t *testing.T, test func(t *testing.T, disks bool)) {
 func TestCPUStarvationKeepsQuotas(t *testing.T) {
 	machine.Heavy(t)
 	machine.SkipRace(t) // it takes half a minute there
-	for seed := range uint64(max(*manyLives, machine.Few(1, 10))) {
+	for seed := range uint64(max(*manyLives, machine.Seeds(1, 2, 10))) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			withAndWithoutDisks(t, func(t *testing.T, disks bool) {
 				l := newQuotas(t, seed, disks)

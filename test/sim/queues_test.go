@@ -91,7 +91,7 @@ func (f *fleet) rest() {
 
 // TestQueuesUnderFaults has callers wait and give up while nodes come, go, crash and are cut off.
 func TestQueuesUnderFaults(t *testing.T) {
-	for seed := range uint64(machine.Some(t, 1, 1, 4)) {
+	for seed := range uint64(machine.Seeds(1, 2, 4)) {
 		synctest.Test(t, func(t *testing.T) {
 			f, faults := queueFleet(t, seed, 4), seed%4 != 1
 			limit := bucket.Limit{Count: 50, Per: time.Second, Burst: 20}

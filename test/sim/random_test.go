@@ -21,7 +21,7 @@ var (
 // TestRandom holds random clusters under random faults against the oracle: nobody is admitted that one bucket would
 // have refused, but for what the faults allow. Afterwards nothing stays lent.
 func TestRandom(t *testing.T) {
-	first, last := uint64(1), uint64(cmp.Or(*seeds, machine.Some(t, 2, 2, 5)))
+	first, last := uint64(1), uint64(cmp.Or(*seeds, machine.Seeds(2, 3, 5)))
 	if *seed != 0 {
 		first, last = *seed, *seed
 	}

@@ -243,7 +243,7 @@ var manyLives = flag.Int("lives", 0, "how many clusters TestRepeatedClusterResta
 // misses one run and returns with stale data. The recorded usage must be at least what was written, and at most
 // what was consumed.
 func TestRepeatedClusterRestarts(t *testing.T) {
-	for seed := range uint64(cmp.Or(*manyLives, machine.Few(1, 10))) {
+	for seed := range uint64(cmp.Or(*manyLives, machine.Seeds(1, 3, 10))) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				l, r := newLives(t, seed), rand.New(rand.NewPCG(seed, 3))

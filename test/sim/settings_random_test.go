@@ -24,7 +24,7 @@ type history struct {
 // TestSettingsHistories mixes changes of settings with kills, partitions, graceful stops, lost and old disks,
 // and scaling. -fleets N runs N histories, and -seed N one.
 func TestSettingsHistories(t *testing.T) {
-	first, count := uint64(1), uint64(machine.Few(2, 40))
+	first, count := uint64(1), uint64(machine.Seeds(2, 10, 40))
 	if *fleets != 0 {
 		count = uint64(*fleets)
 	}

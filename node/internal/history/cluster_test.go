@@ -251,6 +251,9 @@ func BenchmarkHistory(b *testing.B) {
 	}
 	for _, size := range []struct{ customers, days int }{{10_000, 9}, {10_000, 90}, {100_000, 9}} {
 		b.Run(fmt.Sprintf("%dx%d", size.customers, size.days), func(b *testing.B) {
+			if testing.Short() && size.customers*size.days > 100_000 {
+				b.Skip("the smallest size shows that the benchmark works")
+			}
 			m := start(b, nil, "a", b.TempDir(), retention)
 			store, before := m.meter.Totals(), heap()
 			for age := range size.days {
