@@ -34,7 +34,7 @@ policies:
 				t.Fatal(err)
 			}
 			l, denied := o.Limits[0], o.History.Denied[overview.Steps-2]
-			if o.Fullness.Headline != "api:day is exhausted for acme." || !strings.Contains(o.Fullness.Detail, "near-9, 95 % of api:day") || o.Health.Alarm ||
+			if o.Fullness.Headline != "The day limit of api is exhausted for acme." || !strings.Contains(o.Fullness.Detail, "near-9, 95 % of the day limit of api") || o.Health.Alarm ||
 				l.Keys != [11]int{1, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1} || o.Keys[0].Denied != 250 || denied < 9.5 || denied > 10.5 {
 				t.Errorf("%s says %+v", n.Name(), o)
 			}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -75,7 +76,8 @@ func printCustomer(out io.Writer, c *overview.Customer) error {
 	if len(c.Denials) > 0 {
 		fmt.Fprintln(out, "\nLatest denials:")
 	}
-	for _, d := range c.Denials {
+	isRepetition := func(a, b overview.Reason) bool { return a.Summary() == b.Summary() }
+	for _, d := range slices.CompactFunc(slices.Clone(c.Denials), isRepetition) {
 		fmt.Fprintf(out, "%s  %s UTC  %s\n", d.ID, d.Time.UTC().Format(time.DateTime), printable(d.Summary()))
 	}
 	for _, note := range c.Notes {

@@ -24,20 +24,27 @@ import (
 func meterReportCommand() *cobra.Command {
 	var addr string
 	var by []string
-	var asJSON, asCSV bool
+	var asJSON, asCSV, unusual bool
 	cmd := &cobra.Command{
 		Use:   "report POLICY",
 		Short: "Show usage by customer, day and model",
 		Long: `Sums the usage history of all nodes for a policy with "usage: true". Usage appears about
 a minute after the request. Days are in UTC.
 
+--unusual lists the customers who have used over five times as much, yesterday or today,
+as on a busy day of their previous two weeks. It omits new and tiny customers.
+
 Exit codes: 0 the totals are complete, 1 they are partial, 2 no report.`,
 		Example: `  drossel meter report chat --subject acme --by day,model
-  drossel meter report chat --from 2027-01-01 --until 2027-02-01 --csv`,
+  drossel meter report chat --from 2027-01-01 --until 2027-02-01 --csv
+  drossel meter report chat --unusual`,
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{exitIsDecision: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			query := url.Values{"policy": args, "by": {strings.Join(by, ",")}}
+			if unusual {
+				query = url.Values{"policy": args, "unusual": {"true"}}
+			}
 			for _, name := range []string{"from", "until", "subject"} {
 				if flag := cmd.Flag(name); flag.Changed {
 					query.Set(name, flag.Value.String())
@@ -49,6 +56,8 @@ Exit codes: 0 the totals are complete, 1 they are partial, 2 no report.`,
 				return cli.Unknown(err)
 			case asJSON:
 				err = json.NewEncoder(out).Encode(r)
+			case unusual:
+				err = printUnusual(out, &r, asCSV)
 			case asCSV:
 				err = printHistoryCSV(out, &r, by)
 			default:
@@ -69,6 +78,8 @@ Exit codes: 0 the totals are complete, 1 they are partial, 2 no report.`,
 	flags.StringSliceVar(&by, "by", []string{"subject"}, "`COLUMNS` to group by: day, subject, model")
 	flags.BoolVar(&asJSON, "json", false, "print as JSON")
 	flags.BoolVar(&asCSV, "csv", false, "print as CSV, without the total")
+	flags.BoolVar(&unusual, "unusual", false, "list the customers who are far above their own recent days")
+	cmd.MarkFlagsMutuallyExclusive("unusual", "by")
 	cmd.MarkFlagsMutuallyExclusive("json", "csv")
 	return cmd
 }
@@ -141,6 +152,35 @@ func printHistoryCSV(out io.Writer, r *overview.UsageHistory, by []string) error
 	}
 	_, err := io.WriteString(out, text.String())
 	return err
+}
+
+// printUnusual prints a line for each unit in which a customer stands out.
+func printUnusual(out io.Writer, r *overview.UsageHistory, asCSV bool) error {
+	lines := func(header, separator string, escape func(string) string) string {
+		var text strings.Builder
+		text.WriteString(header + "\n")
+		for _, row := range r.Rows {
+			for _, unit := range slices.Sorted(maps.Keys(row.Usual)) {
+				cells := []string{row.Day, row.Subject, unit, row.Usage[unit], row.Usual[unit]}
+				for i := range cells {
+					cells[i] = escape(cells[i])
+				}
+				text.WriteString(strings.Join(cells, separator) + "\n")
+			}
+		}
+		return text.String()
+	}
+	if asCSV {
+		_, err := io.WriteString(out, lines("day,subject,unit,used,usual", ",", spreadsheetText))
+		return err
+	}
+	if len(r.Rows) == 0 {
+		_, err := fmt.Fprintf(out, "no unusual usage from %s until %s\n", printable(r.From), printable(r.Until))
+		return err
+	}
+	t := newTable(wideOut{out})
+	fmt.Fprint(t, lines("DAY\tSUBJECT\tUNIT\tUSED\tUSUAL", "\t", printable))
+	return t.Flush()
 }
 
 // formulaStart matches where a spreadsheet may begin a formula. Some locales split cells at semicolons.

@@ -74,6 +74,9 @@ func formatSummary(s store.Summary) string {
 	fmt.Fprintf(&b, "cluster   version %d\n", s.ClusterVersion)
 	fmt.Fprintf(&b, "policies  %s\noverrides for %s\n",
 		english.Count(s.Editions, "revision", "revisions"), english.Count(s.Limits, "key", "keys"))
+	if s.Balances > 0 {
+		fmt.Fprintf(&b, "balances  of %s\n", english.Count(s.Balances, "key", "keys"))
+	}
 	if s.APIKeys > 0 {
 		fmt.Fprintf(&b, "API keys  %s\n", english.Count(s.APIKeys, "key", "keys"))
 	}

@@ -34,7 +34,11 @@ figures once.
   KEYS BY USE   histogram of a limit's keys, from 0 to 100 % used
   OVER 80 %     keys that have used 80 % or more, including the exhausted ones
   EXHAUSTED     keys that have nothing left
-  SINCE         when the key's denials began`,
+  SINCE         when the key's denials began
+  ERRORS        checks that ended in an error, in five minutes
+  FALLBACKS     checks that a fallback decided, in five minutes
+  FAILED CALLS  reservations whose call failed upstream, in five minutes
+  HOT KEY       keys whose owners decide the most checks for other nodes`,
 		Example: `  drossel top
   drossel top api --once`,
 		Args: cobra.MaximumNArgs(1),

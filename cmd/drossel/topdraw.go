@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -16,7 +17,14 @@ import (
 // print writes everything once.
 func (s *topScreen) print(out io.Writer) {
 	s.writeAnswers(out, tableWidth)
-	for _, write := range []func(io.Writer){s.writeChecks, s.writeLimits, s.writeKeys, s.writeNodes} {
+	tables := []func(io.Writer){s.writeChecks, s.writeLimits, s.writeKeys}
+	if len(s.overview.FailingKeys) > 0 {
+		tables = append(tables, s.writeFailing)
+	}
+	if len(s.overview.ForwardedKeys) > 0 {
+		tables = append(tables, s.writeForwarded)
+	}
+	for _, write := range append(tables, s.writeNodes) {
 		fmt.Fprintln(out)
 		t := newTable(out)
 		write(t)
@@ -34,7 +42,10 @@ func (s *topScreen) frame(width, height int) []string {
 	} else if s.reason != nil {
 		lines = s.reasonLines(max(width, 40))
 	}
-	last := "q quit, / why, enter, esc back, s sort, p limits, n nodes, x hide, space pause"
+	last := "q quit, / why, s sort, p limits, n nodes, e errors, h hot, x hide, space pause"
+	if s.why != "" || s.list != topKeys || s.policy != "" {
+		last = strings.Replace(last, "s sort", "esc back", 1)
+	}
 	if s.typed != nil {
 		last = "ID or key: " + string(s.typed) + "_"
 	}
@@ -72,7 +83,7 @@ func (s *topScreen) lists(width, height int) (lines []string) {
 		limits := rows(s.writeLimits)
 		lines = slices.Concat(rows(s.writeChecks), []string{""}, limits[:min(len(limits), height/2-3)], []string{""})
 	}
-	list := rows([...]func(io.Writer){s.writeKeys, s.writeLimits, s.writeNodes}[s.list])
+	list := rows([...]func(io.Writer){s.writeKeys, s.writeLimits, s.writeNodes, s.writeFailing, s.writeForwarded}[s.list])
 	if len(list) == 1 {
 		return append(lines, list...)
 	}
@@ -92,6 +103,12 @@ func (s *topScreen) writeAnswers(out io.Writer, width int) {
 	title := fmt.Sprintf("%s, asked at %s, %s UTC%s", o.Cluster, o.AskedAt, o.Time.Format(time.TimeOnly), state)
 	fmt.Fprintf(out, "%s\n\n", printable(title))
 	answers := []overview.Answer{o.Fullness, o.Health}
+	for _, name := range slices.Sorted(maps.Keys(o.UnusualSubjects)) {
+		answers = append(answers, overview.Answer{
+			Alarm: true, Headline: english.Count(o.UnusualSubjects[name], "customer has", "customers have") + " unusual usage:",
+			Detail: overview.Command("drossel meter report --unusual", name),
+		})
+	}
 	if s.failure != nil {
 		answers = []overview.Answer{{Alarm: true, Headline: s.failure.Error()}}
 	}
@@ -115,6 +132,9 @@ func (s *topScreen) writeChecks(t io.Writer) {
 	}
 }
 
+// shadowMark follows the denials of a limit in shadow mode.
+const shadowMark = " (shadow)"
+
 func (s *topScreen) writeLimits(t io.Writer) {
 	fmt.Fprintln(t, "LIMIT\tALLOWS\tKEYS BY USE\tOVER 80 %\tEXHAUSTED\tDENIED/S")
 	for _, l := range s.overview.Limits {
@@ -126,7 +146,11 @@ func (s *topScreen) writeLimits(t io.Writer) {
 		if l.Strict {
 			keys = "in Redis\t-\t-"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", l.Name, l.Text, keys, strings.TrimSuffix(perSecond(l.Denied)+"; "+l.Queue, "; "))
+		denied := perSecond(l.Denied)
+		if l.Shadow {
+			denied = perSecond(l.ShadowDenied) + shadowMark
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", l.Name, l.Text, keys, strings.TrimSuffix(denied+"; "+l.Queue, "; "))
 	}
 	if more := s.overview.MoreLimits; more > 0 {
 		fmt.Fprintf(t, "and %d more\n", more)
@@ -140,11 +164,31 @@ func (s *topScreen) writeKeys(t io.Writer) {
 		if k.Used > 0 {
 			used = fmt.Sprintf("%d %%", int(100*k.Used+1e-9))
 		}
-		if k.Denied > 0 {
+		denied := english.Number(k.Denied)
+		if k.Denied == 0 && k.ShadowDenied > 0 {
+			denied = english.Number(k.ShadowDenied) + shadowMark
+		}
+		if k.Denied+k.ShadowDenied > 0 {
 			since = k.Since.Format(time.TimeOnly)
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n",
-			printable(k.Key), printable(k.Limit), used, english.Number(k.Denied), since, cmp.Or(k.Denial, "-"))
+			printable(k.Key), printable(k.Limit), used, denied, since, cmp.Or(k.Denial, "-"))
+	}
+}
+
+func (s *topScreen) writeFailing(t io.Writer) {
+	fmt.Fprintln(t, "KEY\tPOLICY\tERRORS\tFALLBACKS\tFAILED CALLS")
+	for _, k := range s.overview.FailingKeys {
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", printable(k.Key), dash(printable(k.Policy)),
+			english.Number(k.Errors), english.Number(k.Fallbacks), english.Number(k.FailedCalls))
+	}
+}
+
+func (s *topScreen) writeForwarded(t io.Writer) {
+	fmt.Fprintln(t, "HOT KEY\tPOLICY\tOWNER\tFORWARDED IN 5 MIN")
+	for _, k := range s.overview.ForwardedKeys {
+		fmt.Fprintf(t, "%s\t%s\t%s\tabout %s\n",
+			printable(k.Key), dash(printable(k.Policy)), dash(printable(k.Owner)), english.Number(k.Forwarded))
 	}
 }
 

@@ -30,6 +30,8 @@ const (
 	topKeys topList = iota
 	topLimits
 	topNodes
+	topFailing
+	topForwarded
 )
 
 // show replaces the figures. Rows are reordered only every ten seconds, so that the user can select
@@ -59,13 +61,14 @@ func (s *topScreen) sortKeys() {
 		if s.byUse {
 			return cmp.Compare(b.Used, a.Used)
 		}
-		return cmp.Compare(b.Denied, a.Denied)
+		return cmp.Or(cmp.Compare(b.Denied, a.Denied), cmp.Compare(b.ShadowDenied, a.ShadowDenied))
 	})
 }
 
 func (s *topScreen) move(by int) {
 	o := s.overview
-	s.row = max(0, min(s.row+by, [...]int{len(o.Keys), len(o.Limits), len(o.Nodes)}[s.list]-1))
+	rows := [...]int{len(o.Keys), len(o.Limits), len(o.Nodes), len(o.FailingKeys), len(o.ForwardedKeys)}
+	s.row = max(0, min(s.row+by, rows[s.list]-1))
 }
 
 // press handles a key press. It reports false if the user quits.
@@ -98,9 +101,9 @@ func (s *topScreen) press(key string) bool {
 		s.why = ""
 		s.list = topLimits
 		s.row = 0
-	case "n":
+	case "n", "e", "h":
 		s.why = ""
-		s.list = topNodes
+		s.list = map[string]topList{"n": topNodes, "e": topFailing, "h": topForwarded}[key]
 		s.row = 0
 	case "s":
 		s.byUse = !s.byUse

@@ -30,6 +30,8 @@ tenant. Shows which limit denied the request, how much was left, and which route
 models and callers used it up. Any node can answer, for an hour by default
 (--denial-retention). For a key's current state, run drossel usage.
 
+It also explains what a limit in shadow mode would have denied. drossel top has the IDs.
+
 Exit codes: 0 found, 1 unknown denial, 2 no node answered.`,
 		Example: `  drossel why 7QK2-M9TD
   drossel why --latest acme`,
@@ -69,7 +71,7 @@ Exit codes: 0 found, 1 unknown denial, 2 no node answered.`,
 
 func printReason(out io.Writer, r *node.Reason) error {
 	fmt.Fprintln(out, printable(r.Summary()))
-	if !r.Degraded && r.DecidedBy != policy.Breaker.String() {
+	if !r.Degraded && !r.Shadow && r.DecidedBy != policy.Breaker.String() {
 		fmt.Fprintln(out, "The policies denied it; no failure was involved.")
 	}
 	fmt.Fprintln(out)
@@ -79,7 +81,11 @@ func printReason(out io.Writer, r *node.Reason) error {
 			fmt.Fprintf(t, "%s\t%s\n", name, printable(strings.Join(parts, ", ")))
 		}
 	}
-	row("denied", r.Time.Format(time.DateTime)+" UTC", english.Count(int(r.Denials), "request", "requests")+" with this ID")
+	verdict := "denied"
+	if r.Shadow {
+		verdict = "would deny"
+	}
+	row(verdict, r.Time.Format(time.DateTime)+" UTC", english.Count(int(r.Denials), "request", "requests")+" with this ID")
 	row("breaker", r.Breaker)
 	row("request", r.Route, r.Model, r.Caller)
 	if l := r.Level; l != nil && r.DecidedBy != policy.Timeout.String() {

@@ -37,7 +37,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Node {{ $labels.instance }} decides over three times as many forwarded checks as the median node.
-          description: It probably owns a hot key that is not leased. drossel_checks_forwarded_total names the policy.
+          description: Run drossel top --once. Its table HOT KEY names the key, its policy and its owner.
 
       - alert: DrosselClusterSplit
         expr: |
@@ -236,4 +236,12 @@ groups:
           summary: >-
             Policy {{ $labels.policy }} meters over three times as much ({{ $labels.unit }})
             as in the busiest hour of the previous week.
-          description: Look for a changed price, or for one customer that stands out in the usage events.
+          description: Look for a changed price, and run drossel meter report --unusual {{ $labels.policy }}.
+
+      # One node reports the count. The range bridges the gap when another takes over.
+      - alert: DrosselUnusualCustomer
+        expr: max by (job, policy) (last_over_time(drossel_usage_unusual_subjects[10m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A customer of policy {{ $labels.policy }} has used over five times as much today as on a busy day.
+          description: An API key may have leaked. Run drossel meter report --unusual {{ $labels.policy }} to see whose.

@@ -73,8 +73,15 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	counter(checksWithoutLimit, s.NoPolicy, "no_policy")
 	counter(checksWithoutLimit, s.MissingKey, "missing_key")
 	collectBreakers(s.Breakers, gauge)
-	collectDenials(routeDenials, s.DenialsByRoute, out)
-	collectDenials(tierDenials, s.DenialsByTier, out)
+	counter(requests, s.Allowed, "allowed")
+	counter(requests, s.Denied, "denied")
+	collectByLabel(routeRequests, s.RequestsByRoute, out)
+	collectByLabel(routeDenials, s.DenialsByRoute, out)
+	collectByLabel(tierRequests, s.RequestsByTier, out)
+	collectByLabel(tierDenials, s.DenialsByTier, out)
+	for name, subjects := range s.UnusualSubjects {
+		gauge(usageUnusual, float64(subjects), name)
+	}
 	counter(checksMisspeltTier, s.MisspeltTier)
 	counter(requestIDsUnremembered, s.UnrememberedIDs)
 	counter(checksRejected, s.InvalidKey, "invalid_api_key")

@@ -255,7 +255,8 @@ func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 		failingClosed, missingSettings, partitionStates, handoffDuration, ownershipMessages, ownershipMessageBytes,
 		unreplicatedPartitions, snapshots, replicationLag, replicationSentBytes, replicationOutOfMemory,
 
-		limitDenials, routeDenials, tierDenials, limitKeys, policyDigest, policyError,
+		limitDenials, routeDenials, tierDenials,
+		requests, routeRequests, tierRequests, shadowDenials, limitKeys, policyDigest, policyError,
 	}
 	for _, d := range slices.Concat(descs, usageDescs, notificationDescs, queueDescs, banDescs) {
 		out <- d

@@ -12,6 +12,8 @@ import (
 var (
 	limitDenials = desc("limit_denials_total",
 		"Checks received by this node that a limit denied. The exemplar is an ID for drossel why.", "policy", "limit")
+	shadowDenials = desc("shadow_denials_total",
+		"Checks received by this node that a limit would have denied. Only limits in shadow mode have it.", "policy", "limit")
 	limitKeys = desc("limit_keys",
 		"Owned keys by the percentage of a limit that they have used, rounded down to tens. 100 is exhausted.",
 		"policy", "limit", "used_percent")
@@ -46,7 +48,7 @@ func policiesWithSeries(all []node.PolicyStats) []node.PolicyStats {
 }
 
 func isIdle(l node.LimitStats) bool {
-	return l.Queue == nil && l.Bans == nil && l.Denied == 0 && l.Keys == [len(l.Keys)]int{}
+	return l.Queue == nil && l.Bans == nil && l.Denied+l.ShadowDenied == 0 && l.Keys == [len(l.Keys)]int{}
 }
 
 func collectLimits(s limitSource, policies []node.PolicyStats, out chan<- prometheus.Metric) {
@@ -74,6 +76,10 @@ func collectLimits(s limitSource, policies []node.PolicyStats, out chan<- promet
 			})
 		}
 		out <- denied
+		if l.Shadow {
+			out <- prometheus.MustNewConstMetric(shadowDenials, prometheus.CounterValue, float64(l.ShadowDenied),
+				l.Policy, l.Limit)
+		}
 		for tenth, keys := range l.Keys {
 			if sparse && keys == 0 {
 				continue

@@ -27,10 +27,12 @@ var (
 		"Age of the oldest undelivered usage event, or 0 if there is none.")
 	usageWaiting = desc("usage_waiting_requests",
 		"Open reservations, and requests that another node may have metered already.")
+	usageUnusual = desc("usage_unusual_subjects",
+		"Customers whose usage today is far above their recent days. One node reports it for the cluster.", "policy")
 
 	usageDescs = []*prometheus.Desc{
 		usageEvents, usageAmount, usageGaps, usageDamaged, usageFailures,
-		usageUnmetered, usageBytes, usageFull, usageOldest, usageWaiting,
+		usageUnmetered, usageBytes, usageFull, usageOldest, usageWaiting, usageUnusual,
 	}
 )
 

@@ -3,6 +3,7 @@ package overview
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // fullness answers which limits are exhausted, and for whom.
@@ -36,13 +37,40 @@ func (o *Overview) fullness() Answer {
 	switch {
 	case nearest.Used > 0:
 		a.Detail = joinSentences(a.Detail, fmt.Sprintf("Closest to its limit: %s, %d %% of %s.",
-			nearest.Key, int(100*nearest.Used+1e-9), nearest.Limit))
+			nearest.Key, int(100*nearest.Used+1e-9), limitPhrase(nearest.Policy, strings.TrimPrefix(nearest.Limit, nearest.Policy+":"))))
 	case others == 0 && a.Alarm:
 		a.Detail = "No other limit is exhausted."
 	case len(o.Keys) == 0 && !a.Alarm && !slices.ContainsFunc(o.Limits, func(l Limit) bool { return l.Strict }):
 		a.Detail = "No key has used more than half of a limit."
 	}
-	return o.withRejections(a)
+	return o.withRejections(o.withShadow(a))
+}
+
+// withShadow adds whom the limit in shadow mode with the most denials would deny.
+func (o *Overview) withShadow(a Answer) Answer {
+	var top Key
+	keys := make(map[string]int) // by limit
+	for _, k := range o.Keys {
+		if k.ShadowDenied > 0 {
+			keys[k.Limit]++
+		}
+		if k.ShadowDenied > top.ShadowDenied {
+			top = k
+		}
+	}
+	if top.ShadowDenied == 0 {
+		return a
+	}
+	whom := top.Key
+	if keys[top.Limit] > 1 {
+		whom += " and others"
+	}
+	text := fmt.Sprintf("%s, in shadow mode, would deny %s.", limitSubject(top.Policy, top.Limit), whom)
+	if a.Alarm {
+		a.Detail = joinSentences(a.Detail, text)
+		return a
+	}
+	return Answer{Headline: text, Detail: joinSentences("No enforced limit is exhausted.", a.Detail)}
 }
 
 // exhaustedHeadline returns the headline for a limit that is denying requests or has exhausted
@@ -52,12 +80,13 @@ func (o *Overview) exhaustedHeadline(l *Limit) string {
 		return "A backend of " + l.Policy + " is failing, and its breaker has opened."
 	}
 	full := slices.DeleteFunc(slices.Clone(o.Keys), func(k Key) bool { return k.Limit != l.Name || k.Used < 1 })
+	subject := limitSubject(l.Policy, l.Name)
 	if len(full) == 0 {
-		return l.Name + " denies requests."
+		return subject + " denies requests."
 	}
 	if more := max(len(full), l.Full()) - 1; more > 0 {
 		return fmt.Sprintf("%s is exhausted for %s and %s.",
-			l.Name, full[0].Key, plural(more, "more key", "more keys"))
+			subject, full[0].Key, plural(more, "more key", "more keys"))
 	}
-	return fmt.Sprintf("%s is exhausted for %s.", l.Name, full[0].Key)
+	return fmt.Sprintf("%s is exhausted for %s.", subject, full[0].Key)
 }

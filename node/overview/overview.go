@@ -39,6 +39,12 @@ type Overview struct {
 	MoreLimits int     `json:"more_limits"`
 	// Keys are the keys with the most denials and the highest usage.
 	Keys []Key `json:"keys"`
+	// FailingKeys are the keys with the most Errors, Fallbacks and FailedCalls. ForwardedKeys are those
+	// whose owners decide the most checks for other nodes.
+	FailingKeys   []Key `json:"failing_keys,omitempty"`
+	ForwardedKeys []Key `json:"forwarded_keys,omitempty"`
+	// UnusualSubjects counts the customers whose usage today is far above their recent days, by policy.
+	UnusualSubjects map[string]int `json:"unusual_subjects,omitempty"`
 
 	Nodes      []Node `json:"nodes"`
 	Partitions int    `json:"partitions"`
@@ -62,8 +68,7 @@ type Answer struct {
 	Command string `json:"command,omitempty"`
 }
 
-// History has time series of checks per second. An admitted request counts once for each policy
-// that decides it.
+// History has time series of checks per second. Each request is admitted or denied once.
 type History struct {
 	Admitted []float64 `json:"admitted"`
 	Denied   []float64 `json:"denied"`
@@ -90,6 +95,8 @@ type Limit struct {
 	// last 30 minutes, or is empty if all are 0.
 	Denied  float64   `json:"denied"`
 	Minutes []float64 `json:"minutes"`
+	// ShadowDenied is the number of requests per second that a limit in shadow mode would deny.
+	ShadowDenied float64 `json:"shadow_denied,omitempty"`
 	// Waiting counts the queued requests. For protected backends, Learned is the sum of their
 	// learned concurrency limits, InFlight counts their concurrent calls, and Failing counts the
 	// backends whose breaker is open. Queue summarizes these fields as text.
@@ -150,6 +157,18 @@ type Key struct {
 	Since  time.Time `json:"since,omitzero"`
 	// Banned is set if the key is being denied because it is banned.
 	Banned bool `json:"banned,omitempty"`
+	// ShadowDenied takes the place of Denied if the limit is in shadow mode.
+	ShadowDenied int64 `json:"shadow_denied,omitempty"`
+
+	// These are set only in Overview.FailingKeys, and cover five minutes: the checks that ended in an
+	// error, those that a fallback decided, and the calls that were settled as failed.
+	Errors      int64 `json:"errors,omitempty"`
+	Fallbacks   int64 `json:"fallbacks,omitempty"`
+	FailedCalls int64 `json:"failed_calls,omitempty"`
+	// These are set only in Overview.ForwardedKeys. Forwarded estimates the checks that other nodes have
+	// sent to Owner in five minutes.
+	Forwarded int64  `json:"forwarded,omitempty"`
+	Owner     string `json:"owner,omitempty"`
 }
 
 // Everybody is shown as the key of a policy that has one bucket for all callers.
@@ -222,12 +241,10 @@ type Event struct {
 // WithoutKeys returns a copy for shared screens, with all keys redacted.
 func (o *Overview) WithoutKeys() *Overview {
 	c := *o
-	c.Keys, c.Events = slices.Clone(o.Keys), slices.Clone(o.Events)
-	for i, k := range c.Keys {
-		if k.Key != Everybody {
-			c.Keys[i].Key = k.Hash
-		}
-	}
+	c.Keys = redactKeys(o.Keys)
+	c.FailingKeys = redactKeys(o.FailingKeys)
+	c.ForwardedKeys = redactKeys(o.ForwardedKeys)
+	c.Events = slices.Clone(o.Events)
 	for i, e := range c.Events {
 		if e.Key != "" && e.Key != Everybody {
 			c.Events[i].Key = "A key"
@@ -236,6 +253,16 @@ func (o *Overview) WithoutKeys() *Overview {
 	c.Breakers = redactBreakers(o.Breakers)
 	c.Conclude()
 	return &c
+}
+
+func redactKeys(keys []Key) []Key {
+	keys = slices.Clone(keys)
+	for i, k := range keys {
+		if k.Key != Everybody {
+			keys[i].Key = k.Hash
+		}
+	}
+	return keys
 }
 
 // Conclude derives Fullness and Health from the other fields.

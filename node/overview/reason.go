@@ -34,6 +34,14 @@ type Reason struct {
 	// Breaker describes when, by whom and why the denying breaker was opened. It is hidden from tenants.
 	Breaker string `json:"breaker,omitempty"`
 
+	// Shadow is set if the limit is in shadow mode, so that it only would have denied the request.
+	Shadow bool `json:"shadow,omitempty"`
+	// APIKeyResult is the policy.KeyVerdict of an API key that was not accepted. If the key is known, Key
+	// is its owner, APIKeyName its name or its start, and APIKeyEndedAt when it expired or was revoked.
+	APIKeyResult  string    `json:"api_key_result,omitempty"`
+	APIKeyName    string    `json:"api_key_name,omitempty"`
+	APIKeyEndedAt time.Time `json:"api_key_ended_at,omitzero"`
+
 	// Refusal is the decision's Refusal as text, and WaitedSeconds how long the request had waited.
 	Refusal       string  `json:"refusal,omitempty"`
 	WaitedSeconds float64 `json:"waited_seconds,omitempty"`
@@ -95,10 +103,17 @@ type Taker struct {
 
 // Summary explains the denial in one or two sentences.
 func (r *Reason) Summary() string {
-	limit := LimitName(r.Policy, r.LimitName)
+	if r.Shadow {
+		return "A limit in shadow mode would have denied this request. " + r.cause()
+	}
+	return r.cause()
+}
+
+func (r *Reason) cause() string {
+	limit := limitPhrase(r.Policy, r.LimitName)
 	switch {
 	case r.DecidedBy == policy.InvalidAPIKey.String():
-		return "The request had no valid API key."
+		return r.apiKeySummary()
 	case r.DecidedBy == policy.Suspended.String():
 		return "The customer was suspended."
 	case r.DecidedBy == policy.Breaker.String():
@@ -148,9 +163,14 @@ func (r *Reason) Summary() string {
 }
 
 // ForCustomer returns a message for the caller who was denied. It names no node, policy or other caller.
+// It is empty for a limit in shadow mode.
 func (r *Reason) ForCustomer() string {
 	var why string
 	switch {
+	case r.Shadow:
+		return ""
+	case r.APIKeyResult == policy.KeyExpired.String():
+		why = "its API key had expired. Please use a new one."
 	case r.DecidedBy == policy.InvalidAPIKey.String():
 		why = "it had no valid API key."
 	case r.DecidedBy == policy.Suspended.String():
@@ -209,10 +229,37 @@ func (r *Reason) retryTime() string {
 	return at.Round(time.Millisecond).Add(time.Second-1).Truncate(time.Second).Format(time.DateTime) + " UTC"
 }
 
+func (r *Reason) apiKeySummary() string {
+	key := "The API key"
+	if r.APIKeyName != "" {
+		key += ` "` + r.APIKeyName + `"`
+	}
+	if r.Key != "" {
+		key += " of " + r.Key
+	}
+	var when string
+	if !r.APIKeyEndedAt.IsZero() {
+		when = " at " + r.APIKeyEndedAt.Format(time.DateTime) + " UTC"
+	}
+	switch r.APIKeyResult {
+	case policy.KeyMissing.String():
+		return "The request had no valid API key: it had none."
+	case policy.KeyUnknown.String():
+		return "The request had no valid API key: its key is not registered."
+	case policy.KeyExpired.String():
+		return key + " had expired" + when + "."
+	case policy.KeyRevoked.String():
+		return key + " had been revoked" + when + "."
+	case policy.KeyMisplaced.String():
+		return key + " is not allowed from the address of the request."
+	}
+	return "The request had no valid API key."
+}
+
 func (r *Reason) banSummary() string {
 	text := fmt.Sprintf("%s had exceeded a limit of %s, and was banned.", cmp.Or(r.Key, "The key"), r.Policy)
 	if r.Never {
-		return text + " The request also cost more than " + LimitName(r.Policy, r.LimitName) + " ever admits."
+		return text + " The request also cost more than " + limitPhrase(r.Policy, r.LimitName) + " ever admits."
 	}
 	return text + " It is admitted again from " + r.retryTime() + "."
 }
@@ -224,6 +271,10 @@ func (r Reason) WithoutKeys() Reason {
 	r.Raise = ""
 	r.Reset = ""
 	r.Breaker = ""
+	r.APIKeyName = ""
+	if r.APIKeyResult != "" {
+		r.Key = ""
+	}
 	if r.Key != "" {
 		r.Key = "The key"
 	}

@@ -9,7 +9,8 @@ import (
 // InlineName replaces the policy name in the counts of requests that carry their own limit.
 const InlineName = "(inline)"
 
-// PolicyStats counts the checks of one policy at one node.
+// PolicyStats counts the checks of one policy at one node. An admitted request counts once for each of
+// its policies, and a denied one only for the policy that its decision names.
 type PolicyStats struct {
 	Policy          string
 	Allowed, Denied uint64
@@ -58,6 +59,9 @@ type LimitStats struct {
 	// Denied counts the checks that the limit denied. If several limits deny a check, it counts for the
 	// one that the decision names.
 	Denied uint64
+	// Shadow is set if the limit is in shadow mode. ShadowDenied counts the checks that it would have denied.
+	Shadow       bool
+	ShadowDenied uint64
 	// LatestDenial and LatestTime identify a recent denial. They are zero without
 	// node.Config.KeepDenials.
 	LatestDenial policy.DenialID

@@ -19,6 +19,22 @@ func plural(n int, singular, pluralForm string) string {
 
 func joinSentences(parts ...string) string { return strings.TrimSpace(strings.Join(parts, " ")) }
 
+// limitPhrase is LimitName for the middle of a sentence.
+func limitPhrase(policy, limit string) string {
+	if limit == policy || limit == "" {
+		return policy
+	}
+	return "the " + limit + " limit of " + policy
+}
+
+// limitSubject turns the result of LimitName into the start of a sentence.
+func limitSubject(policy, name string) string {
+	if limit, ok := strings.CutPrefix(name, policy+":"); ok {
+		return "The " + limit + " limit of " + policy
+	}
+	return name
+}
+
 func nodeNames(nodes []Node) string {
 	switch len(nodes) {
 	case 1:

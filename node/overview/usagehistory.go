@@ -14,6 +14,9 @@ type HistoryQuery struct {
 	// ForSubject marks a report that its subject may see. It starts after the last day on which the policy
 	// was metered by other attributes, because the same name may then have been another customer's.
 	ForSubject bool
+	// Unusual selects the days on which a customer has used far more than in the two weeks before. The
+	// rows are by day and subject, and the default range is yesterday and today.
+	Unusual bool
 }
 
 // RecentHistory returns the query for a subject's last 31 days, by day and model.
@@ -44,6 +47,8 @@ type HistoryRow struct {
 	Subject string            `json:"subject,omitempty"`
 	Model   string            `json:"model,omitempty"`
 	Usage   map[string]string `json:"usage"`
+	// Usual is set in a report of unusual usage. It has a busy day's amount in each unit that stands out.
+	Usual map[string]string `json:"usual,omitempty"`
 }
 
 // A HistoryGap is a range of days in which the usage at a node may be missing. Until is exclusive.

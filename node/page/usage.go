@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/overview"
@@ -23,7 +24,9 @@ type usageView struct {
 	// Top has the customers, or one customer's models, with the most of Unit. More counts the others.
 	Top  []overview.HistoryRow `json:"top,omitempty"`
 	More int                   `json:"more,omitempty"`
-	// Refused is the reason why Top is missing.
+	// Unusual has the unusual usage of yesterday and today, if the view includes today.
+	Unusual []overview.HistoryRow `json:"unusual,omitempty"`
+	// Refused is the reason why Top or Unusual is missing.
 	Refused string `json:"refused,omitempty"`
 }
 
@@ -76,5 +79,13 @@ func (a *api) usage(r *http.Request) ([]byte, error) {
 	})
 	v.Top = top.Rows[:min(len(top.Rows), maxUsageRows)]
 	v.More = len(top.Rows) - len(v.Top)
+	if days.Until > time.Now().UTC().Format(time.DateOnly) {
+		unusual, err := a.node.UsageHistory(r.Context(), overview.HistoryQuery{Policy: q.Policy, Subject: q.Subject, Unusual: true})
+		if err != nil {
+			v.Refused = cmp.Or(v.Refused, "unusual usage is unknown: "+err.Error())
+		}
+		slices.SortStableFunc(unusual.Rows, func(a, b overview.HistoryRow) int { return cmp.Compare(amount(b), amount(a)) })
+		v.Unusual = unusual.Rows[:min(len(unusual.Rows), maxUsageRows)]
+	}
 	return json.Marshal(v)
 }

@@ -14,12 +14,20 @@ const (
 	customerPolicy = "\x0a customers"
 )
 
+// balanceMark surrounds the top-ups of a key, which follow its override. Package credits defines the format.
+const balanceMark = "\x02"
+
 // countEntry counts an entry by its kind. The names of keys are not counted.
 func (s *Summary) countEntry(text string) {
 	rest := text[min(policyOffset, len(text)):]
 	switch {
 	case !strings.HasPrefix(text, table.NameMark):
-		s.Limits++
+		if !strings.HasPrefix(text, balanceMark) {
+			s.Limits++
+		}
+		if strings.HasSuffix(text, balanceMark) {
+			s.Balances++
+		}
 	case strings.HasPrefix(rest, apiKeyPolicy):
 		s.APIKeys++
 	case strings.HasPrefix(rest, customerPolicy):

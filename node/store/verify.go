@@ -28,6 +28,8 @@ type Summary struct {
 	// Editions is the number of policy revisions, and Limits the number of keys with overrides.
 	Editions int `json:"editions"`
 	Limits   int `json:"limits"`
+	// Balances is the number of keys with prepaid credits. Exports of earlier releases include them in Limits.
+	Balances int `json:"balances,omitempty"`
 	// APIKeys and Customers count the stored API keys and customer records. Exports of earlier releases
 	// do not record them.
 	APIKeys   int `json:"api_keys,omitempty"`

@@ -172,8 +172,13 @@ func (p mixedPair) denials(t *testing.T) {
 	denied := p.peer.run(t, "check", "small", key)
 	denied.wants(t, 1, "drossel why ")
 	_, id, _ := strings.Cut(strings.TrimSpace(denied.stdout), "drossel why ")
-	p.caller.run(t, "why", id).wants(t, 0, key+" had used up small:day", "by owner at "+p.peer.name)
-	p.caller.run(t, "why", "--latest", key).wants(t, 0, key+" had used up small:day")
+	why := p.caller.run(t, "why", id)
+	summary := key + " had used up the day limit of small"
+	if former := key + " had used up small:day"; strings.Contains(why.stdout, former) { // the command of release 0.4
+		summary = former
+	}
+	why.wants(t, 0, summary, "by owner at "+p.peer.name)
+	p.caller.run(t, "why", "--latest", key).wants(t, 0, summary)
 	p.caller.run(t, "usage", "small", key, "--json").wants(t, 0, `"used":8`, `"remaining":0`)
 	// An overview is shared between viewers for a moment, and leaves out a node that answers late.
 	waitFor(t, "the overview to show both nodes and "+key, func() bool {

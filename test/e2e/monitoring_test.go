@@ -2,6 +2,8 @@ package e2e
 
 import (
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -24,6 +26,8 @@ policies:
   login: {key: [user], limits: [{rate: 5/h}]}
   chat:  {key: [user], limits: {price: 2000/month}, usage: true}
   pay:   {key: [user], consistency: strict, limits: [{rate: 1000/s}]}
+  ban:   {key: [user], when: {route: /login, tier: free}, limits: [{rate: 1/h}], block_for: 1h}
+  queue: {key: [user], limits: [{rate: 5/s, burst: 1}], max_wait: 250ms}
 `
 
 // shortDurations stand in for those of rules and dashboards. No single factor would fit both two minutes and a week into a test.
@@ -60,6 +64,8 @@ func TestMonitoring(t *testing.T) {
 		keepAsking(t, d, ask("ann"), ask(d.name), object{"policy": "login", "key": "always denied"}, object{"policy": "pay", "key": "ann"}, chatCheck(100),
 			object{"policy": "pay", "attributes": object{"api_key": "sk-ann"}})
 	}
+	queued := object{"policy": "queue", "key": "ann", "max_wait": "1s"}
+	keepAsking(t, nodes[0], queued, queued, queued)
 	s := startScraper(t, monitoringFile(t, "alerts.yaml"), nodes)
 	rulesHaveData(t, s)
 	for _, name := range []string{"platform", "product", "business"} {
@@ -91,10 +97,13 @@ func TestMonitoring(t *testing.T) {
 // monitoredNodes starts three nodes, and returns the policy file of the last too.
 func monitoredNodes(t *testing.T, redis *redisServer) (nodes []*daemon, policies string) {
 	t.Helper()
+	provider := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(provider.Close)
 	for i := range 3 {
 		policies = file(t, "limits.yaml", monitoredPolicies)
 		args := []string{"--name", fmt.Sprint("n", i+1), "--policy", policies, "--redis", redis.url(), "--deadline", "5s",
-			"--data-dir", t.TempDir(), "--usage-interval", "1s"}
+			"--data-dir", t.TempDir(), "--usage-interval", "1s", "--llm-proxy", "127.0.0.1:0",
+			"--llm-upstream", "ai=" + provider.URL, "--llm-credential-file", "ai=" + file(t, "key", "sk-provider-key")}
 		if i > 0 {
 			args = append(args, "--join", nodes[0].gossip)
 		}

@@ -52,7 +52,7 @@ func TestRedisListener(t *testing.T) {
 			t.Errorf("%s: %s, want %s", step[1], got, step[2])
 		}
 	}
-	drossel("why", "--latest", "ann").wants(t, 0, "ann had used up api:library")
+	drossel("why", "--latest", "ann").wants(t, 0, "ann had used up the library limit of api")
 	metrics, _ := call(t, "", machine.Program(t, "curl"), "-s", "--cacert", ca, "https://"+d.http+"/metrics")
 	for _, want := range []string{`{limit="library",policy="api"} 1`, `{door="redis",verdict="denied"} 1`} {
 		if !strings.Contains(metrics, want) {

@@ -61,7 +61,7 @@ func TestDashboard(t *testing.T) {
 	b.shows("Nothing is limited.", "drossel policy init", "All 3 nodes are healthy.")
 	run(t, "policy", "apply", file(t, "limits.yaml", shownPolicies), "--addr", nodes[0].http).wants(t, 0)
 	traffic(t, nodes[:2]...)
-	b.shows("tenant:minute is exhausted for wrenwood and 1 more key.", markup, "Policies in force: edition 1")
+	b.shows("The minute limit of tenant is exhausted for wrenwood and 1 more key.", markup, "Policies in force: edition 1")
 	b.fits("overview")
 	b.focus(".chart")
 	b.press("Home", "")
@@ -69,7 +69,7 @@ func TestDashboard(t *testing.T) {
 
 	b.press("/", "/")
 	b.enter("wrenwood") // which looks like an ID
-	b.shows("wrenwood had used up tenant:minute.", "were /import.", "nightly", `your limit "minute" of 120 requests`, "Reference: ", "tenant:day")
+	b.shows("wrenwood had used up the minute limit of tenant.", "were /import.", "nightly", `your limit "minute" of 120 requests`, "Reference: ", "tenant:day")
 	b.fits("why")
 	if address := b.eval("location.href + document.title"); strings.Contains(address, "wrenwood") || !strings.Contains(address, "#/why/") {
 		t.Errorf("address and title are %s", address)
@@ -115,7 +115,7 @@ func TestDashboard(t *testing.T) {
 	b.shows("n3 is lost.", "No further node may fail.", "before and now", "drossel members rm n3")
 	b.fits("cluster")
 	r := run(t, "top", "--addr", nodes[1].http)
-	r.wants(t, 0, "n3 is lost.", "tenant:minute is exhausted for wrenwood")
+	r.wants(t, 0, "n3 is lost.", "The minute limit of tenant is exhausted for wrenwood")
 	t.Log("\n" + r.stdout)
 	nodes[1].kill(t)
 	b.shows("This node is cut off. That is a cause.")

@@ -25,7 +25,7 @@ func TestNamedKeys(t *testing.T) {
 		}
 		id, _ := nodes[1].LatestDenial(t.Context(), "ann")
 		r, err := nodes[2].Why(t.Context(), id, "")
-		if err != nil || r.Summary() != "ann had used up login:library." || *r.Level != (node.Level{Unit: "requests", Limit: 3, Cost: "1", WindowSeconds: 60, RetryAfterSeconds: 60}) {
+		if err != nil || r.Summary() != "ann had used up the library limit of login." || *r.Level != (node.Level{Unit: "requests", Limit: 3, Cost: "1", WindowSeconds: 60, RetryAfterSeconds: 60}) {
 			t.Errorf("%s %+v, %v", r.Summary(), r.Level, err)
 		}
 		o, err := nodes[1].Overview(t.Context(), "")

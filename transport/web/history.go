@@ -2,6 +2,7 @@ package web
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -17,6 +18,7 @@ type HistoryQuery struct {
 	From, Until string
 	Subject     string
 	By          []string
+	Unusual     bool
 }
 
 // usageHistory serves GET /v1/usage/history.
@@ -40,8 +42,13 @@ func historyQuery(text string) (q HistoryQuery, err error) {
 		switch {
 		case name == "by":
 			q.By = strings.Split(strings.Join(values, ","), ",")
+		case name == "unusual":
+			q.Unusual = values[0] == "true"
+			if len(values) > 1 || (!q.Unusual && values[0] != "false") {
+				return q, errors.New("unusual must be true or false")
+			}
 		case single[name] == nil:
-			return q, fmt.Errorf("unknown parameter %.40q: want policy, from, until, subject or by", name)
+			return q, fmt.Errorf("unknown parameter %.40q: want policy, from, until, subject, by or unusual", name)
 		case len(values) > 1 || values[0] == "":
 			return q, fmt.Errorf("%s is empty or repeated: want one value", name)
 		default:

@@ -42,7 +42,7 @@ func Routes(n *node.Node, hasOwnToken bool) (web.Config, *prometheus.Registry) {
 		Usage: func(ctx context.Context, req policy.Request) (any, error) { return n.Usage(ctx, req) },
 		UsageHistory: func(ctx context.Context, q web.HistoryQuery) (any, error) {
 			return n.UsageHistory(ctx, overview.HistoryQuery{
-				Policy: q.Policy, From: q.From, Until: q.Until, Subject: q.Subject, By: q.By,
+				Policy: q.Policy, From: q.From, Until: q.Until, Subject: q.Subject, By: q.By, Unusual: q.Unusual,
 			})
 		},
 

@@ -537,6 +537,10 @@ operations:
         in: query
         description: "Any of `day`, `subject` and `model`, separated by commas. Default: `subject`."
         schema: {type: string}
+      - name: unusual
+        in: query
+        description: "List only customers who are far above their own recent days. Excludes `by`. Default range: yesterday and today."
+        schema: {type: boolean}
     returns: UsageHistory
     errors: [400, 404]
   GET /v1/why:

@@ -623,7 +623,8 @@ written:
       unit: {type: string}
       top: {type: array, items: {$ref: ~HistoryRow}, description: "The top 100 customers, or models of the subject."}
       more: {type: integer, description: The number of further rows.}
-      refused: {type: string, description: Why `top` is missing.}
+      unusual: {type: array, items: {$ref: ~HistoryRow}, description: Unusual usage of yesterday and today.}
+      refused: {type: string, description: Why `top` or `unusual` is missing.}
   PolicySummaries:
     type: array
     items: {$ref: ~PolicySummary}
@@ -860,6 +861,7 @@ derived:
     about: The usage of one group.
     fields:
       usage: Exact decimals by unit. Refunds can make them negative.
+      usual: With `unusual`, the amount of a busy day in each unit that stands out.
   overview.HistoryGap:
     about: Days in which the usage at a node may be missing. `until` is exclusive.
   overview.Reason:

@@ -53,6 +53,7 @@ func (g *banGate) decide(
 	ctx context.Context, a *attempt, terms *bookingTerms, est *estimate, ask func() (outcome, error),
 ) (out outcome, err error) {
 	ls := a.legs
+	ls.deferCounting()
 	asked := false
 	if pending := a.hasPending(); pending || ls.any((*leg).mayBeBanned) {
 		a.gate = gate{bans: g, look: g.startLook(ctx, ls)}
@@ -66,6 +67,9 @@ func (g *banGate) decide(
 				return outcome{guessed: gt.guessed}, gt.err
 			}
 			if denied, err := g.enforce(ctx, ls, terms, est); denied || err != nil {
+				if denied {
+					ls.count(false)
+				}
 				return outcome{}, err
 			}
 		}

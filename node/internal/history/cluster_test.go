@@ -106,7 +106,8 @@ func TestTwoDaysWithDamageAndErasure(t *testing.T) {
 		a.spend("bolt", "small", 8)
 		b.spend("acme", "large", -3)
 		time.Sleep(17 * time.Minute)
-		const want = "[{2000-01-01  large map[price:6.3]} {2000-01-02  large map[price:-0.3]} {2000-01-02  small map[price:0.8]}]"
+		const want = "[{2000-01-01  large map[price:6.3] map[]} {2000-01-02  large map[price:-0.3] map[]} " +
+			"{2000-01-02  small map[price:0.8] map[]}]"
 		if got := fmt.Sprint(b.expect(t, "6.8", "").Rows); got != want {
 			t.Errorf("got %s", got)
 		}

@@ -41,7 +41,11 @@ var (
 
 // Report sums the totals of all nodes.
 func (s *Service) Report(ctx context.Context, in overview.HistoryQuery) (r overview.UsageHistory, err error) {
-	q, d, err := parseQuery(in, time.Now())
+	parse := parseQuery
+	if in.Unusual {
+		parse = parseUnusual
+	}
+	q, d, err := parse(in, time.Now())
 	if err := cmp.Or(err, s.cl.Accepts(ctx)); err != nil {
 		return r, err
 	}
@@ -53,7 +57,11 @@ func (s *Service) Report(ctx context.Context, in overview.HistoryQuery) (r overv
 		}
 		defer s.reporting.leave()
 	}
-	c := s.list(ctx, d, s.cl.Others())
+	listed := d
+	if in.Unusual {
+		listed = d.withBaseline()
+	}
+	c := s.list(ctx, listed, s.cl.Others())
 	if err := s.checkPolicy(q.Policy, c); err != nil {
 		return r, err
 	}
@@ -64,12 +72,16 @@ func (s *Service) Report(ctx context.Context, in overview.HistoryQuery) (r overv
 		}
 		d = c.sinceScheme(schemeOf(p), d)
 	}
-	sums, err := s.sum(ctx, q, d, c)
+	find := s.rows
+	if in.Unusual {
+		find = s.unusualRows
+	}
+	rows, err := find(ctx, q, d, c)
 	if err != nil {
 		return r, err
 	}
 	r = overview.UsageHistory{
-		Policy: q.Policy, From: d.From, Until: d.Until, Rows: rowsOf(sums), Missing: c.missing(q.Policy, d),
+		Policy: q.Policy, From: d.From, Until: d.Until, Rows: rows, Missing: c.missing(q.Policy, d),
 	}
 	slices.SortFunc(r.Rows, func(a, b overview.HistoryRow) int {
 		return cmp.Or(cmp.Compare(a.Day, b.Day), cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Model, b.Model))
@@ -81,6 +93,11 @@ func (s *Service) Report(ctx context.Context, in overview.HistoryQuery) (r overv
 	r.Total = total.Decimals()
 	r.Complete = len(r.Missing) == 0
 	return r, err
+}
+
+func (s *Service) rows(ctx context.Context, q totals.Query, d days, c catalog) ([]overview.HistoryRow, error) {
+	sums, err := s.sum(ctx, q, d, c)
+	return rowsOf(sums), err
 }
 
 // AddTo adds a customer's recent usage to their view, for each policy that is metered by customer.

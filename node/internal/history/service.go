@@ -47,6 +47,8 @@ type listing struct {
 
 // A Service is one node's part of the cluster's history. It is safe for concurrent use.
 type Service struct {
+	Unusual Watcher
+
 	cl       *cluster.Cluster
 	policies func() *policy.Set
 	meter    *meter.Meter
@@ -57,12 +59,13 @@ type Service struct {
 	copying             gate
 }
 
-// New returns a Service, and registers its calls and its goroutine with cl. m may be nil.
+// New returns a Service, and registers its calls and its goroutines with cl. m may be nil.
 func New(cl *cluster.Cluster, m *meter.Meter, policies func() *policy.Set) *Service {
 	s := &Service{
 		cl: cl, policies: policies, meter: m, inbox: inbox{files: make(map[string][]byte)},
 		reporting: make(gate, 1), scanning: make(gate, 1), copying: make(gate, 1),
 	}
+	s.Unusual = Watcher{s: s, wanted: make(chan struct{})}
 	if m != nil {
 		s.store = m.Totals()
 	}
@@ -73,6 +76,7 @@ func New(cl *cluster.Cluster, m *meter.Meter, policies func() *policy.Set) *Serv
 		putCall.Handle(&cl.Mux, s.servePut)
 		getCall.Handle(&cl.Mux, s.serveGet)
 		cl.Go(s.run)
+		cl.Go(s.Unusual.run)
 	}
 	return s
 }

@@ -224,3 +224,12 @@ tests:
     promql_expr_test:
       - {eval_time: 51h, exp_samples: [], expr: 'count_over_time(ALERTS[3d])'}
       - {eval_time: 52h, exp_samples: [{labels: '{alertname="DrosselUnusualBill"}', value: 1}], expr: *firing}
+  - name: one customer spends far more, and another node takes over the search
+    interval: 1m
+    input_series:
+      - {series: 'drossel_usage_unusual_subjects{instance="a",policy="chat"}', values: 0+0x9 1+0x9 stale}
+      - {series: 'drossel_usage_unusual_subjects{instance="b",policy="chat"}', values: _x23 1+0x9 0+0x9}
+    promql_expr_test:
+      - {eval_time: 9m, exp_samples: [], expr: *firing}
+      - {eval_time: 21m, exp_samples: [{labels: '{alertname="DrosselUnusualCustomer"}', value: 1}], expr: *firing}
+      - {eval_time: 40m, exp_samples: [], expr: *firing}

@@ -2,8 +2,9 @@
 
 import {h} from './dom.js';
 import {bar, flows} from './charts.js';
-import {plural, duration, number, percent, rate, sum} from './format.js';
+import {plural, duration, number, percent, rate, readable, sum} from './format.js';
 import {advice, events, heading, isUnreachable, note, section, table} from './components.js';
+import {hotKeys} from './signals.js';
 
 export function cluster({overview: o, detail: leases, hide}) {
   if (!o) return heading('Cluster');
@@ -24,13 +25,13 @@ export function cluster({overview: o, detail: leases, hide}) {
       section('What to do', '', o.health.advice ? advice(o.health) : note('Nothing.')),
     ),
     nodes(o),
+    hotKeys(o),
     h('div', {class: 'halves'}, leasedTokens(leases ?? [], hide), events(o, 12)),
   ];
 }
 
 // In a cluster with more nodes than this, the table lists only the nodes that need attention.
 const maxListedNodes = 20;
-const maxRows = 100;
 
 function nodes(o) {
   const self = o.nodes.find(n => n.name === o.asked_at);
@@ -42,15 +43,16 @@ function nodes(o) {
     n.waits ||
     n.digest !== self?.digest;
   const others = o.nodes.filter(n => !isShown(n));
-  const guests = others.filter(n => n.state === 'guest').length;
+  const guests = others.filter(n => n.state === 'guest');
+  const members = others.filter(n => n.state !== 'guest');
   const shown = o.nodes.filter(isShown);
-  const range = field =>
-    `${rate(Math.min(...others.map(n => n[field])))} to ${rate(Math.max(...others.map(n => n[field])))}`;
+  const urgency = n => 2 * n.listed + isUnreachable(n);
+  if (shown.length > maxListedNodes) shown.sort((a, b) => urgency(b) - urgency(a));
   const reported = cell => n => !n.error && cell(n);
   return section(
     'Nodes',
     `as ${o.asked_at} sees them`,
-    table(shown.slice(0, maxRows), [
+    table(shown.slice(0, maxListedNodes), [
       ['Node', '', n => h('b', {}, n.name)],
       ...(o.nodes.some(n => n.zone) ? [['Zone', '', n => n.zone]] : []),
       [
@@ -67,15 +69,27 @@ function nodes(o) {
       ['Reservations', 'number wide', reported(n => number(n.reservations))],
       ['Policies and version', 'wide state', n => [h('small', {}, n.policies), h('small', {}, n.version)]],
     ]),
-    shown.length > maxRows &&
-      note(`${plural(shown.length - maxRows, 'more node needs', 'more nodes need')} attention.`),
-    others.length > 0 &&
+    shown.length > maxListedNodes &&
       note(
-        `${plural(others.length, 'other node is', 'other nodes are')} healthy: ` +
-          `${range('partitions')} partitions, ${range('checks')} checks per second.` +
-          (guests > 0 ? ` Of these, ${plural(guests, 'is a guest', 'are guests')}, without partitions.` : ''),
+        `${plural(shown.length - maxListedNodes, 'more node needs', 'more nodes need')} attention. `,
+        'drossel top lists all.',
+      ),
+    members.length > 0 &&
+      note(
+        `${plural(members.length, 'other node is', 'other nodes are')} healthy: `,
+        `${range(members, 'partitions')} partitions and ${range(members, 'checks')} checks per second each.`,
+      ),
+    guests.length > 0 &&
+      note(
+        `${plural(guests.length, 'guest is', 'guests are')} healthy: `,
+        `no partitions, and ${range(guests, 'checks')} checks per second each.`,
       ),
   );
+}
+
+function range(nodes, field) {
+  const values = nodes.map(n => n[field]);
+  return [...new Set([Math.min(...values), Math.max(...values)].map(rate))].join(' to ');
 }
 
 const maxNamedHolders = 8;
@@ -88,7 +102,7 @@ function leasedTokens(groups, hide) {
       const holders = all.slice(0, maxNamedHolders);
       if (all.length > maxNamedHolders)
         holders.push({node: 'all others', lent: sum(all.slice(maxNamedHolders).map(holder => holder.lent))});
-      const key = g.policy && !g.key ? 'all callers' : (!hide && g.key) || `#${g.id.slice(0, 6)}`;
+      const key = g.policy && !g.key ? 'all callers' : (!hide && readable(g.key ?? '')) || `#${g.id.slice(0, 6)}`;
       return [
         bar(
           [h('b', {}, h('bdi', {}, key)), ' ', g.policy],

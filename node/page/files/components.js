@@ -120,6 +120,10 @@ export function events(o, limit) {
   );
 }
 
+const isShadow = k => k.shadow_denied > 0 && k.denied === 0;
+
+const inShadow = denials => [denials, h('small', {}, 'would deny')];
+
 export function limits(o) {
   const topKey = l => {
     const [k] = (o.keys ?? []).filter(k => k.limit === l.name && k.used).sort((a, b) => b.used - a.used);
@@ -151,11 +155,11 @@ export function limits(o) {
           [
             'Exhausted',
             'number wide',
-            l => !l.strict && h('span', {class: l.keys[10] > 0 && 'red'}, number(l.keys[10])),
+            l => !l.strict && h('span', {class: l.keys[10] > 0 && !l.shadow && 'red'}, number(l.keys[10])),
           ],
           ['Top key', 'wide', topKey],
           ['Denied, 30 min', 'wide', l => sparkline(l.minutes ?? [])],
-          ['Denied', 'number', l => `${rate(l.denied)}/s`],
+          ['Denied', 'number', l => (l.shadow ? inShadow(`${rate(l.shadow_denied ?? 0)}/s`) : `${rate(l.denied)}/s`)],
         ],
       ),
       o.more_limits > 0 && note(h('a', {href: '#/policies'}, plural(o.more_limits, 'more limit', 'more limits'))),
@@ -172,17 +176,17 @@ export function keys(o) {
       table(
         stableOrder(o, 'keys', k => k.limit + k.hash),
         [
-          ['Key', '', keyLink],
-          ['Limit', '', k => policyLink(k.policy, k.limit)],
+          ['Key', '', k => [keyLink(k), h('small', {class: 'narrow'}, k.limit)]],
+          ['Limit', 'wide', k => policyLink(k.policy, k.limit)],
           [
             'Used',
             'number',
             k =>
               k.used === 1
-                ? h('span', {class: 'red'}, k.banned ? 'banned' : 'exhausted')
+                ? h('span', {class: !isShadow(k) && 'red'}, k.banned ? 'banned' : 'exhausted')
                 : k.used > 0 && percent(k.used),
           ],
-          ['Denied, 5 min', 'number', k => number(k.denied)],
+          ['Denied, 5 min', 'number', k => (isShadow(k) ? inShadow(number(k.shadow_denied)) : number(k.denied))],
           ['Since', 'number wide', k => k.since && clock(k.since)],
           ['Latest denial', 'number wide', k => k.denial],
         ],

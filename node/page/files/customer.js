@@ -2,7 +2,7 @@
 
 import {h} from './dom.js';
 import {bar} from './charts.js';
-import {clock, limitName, number, plural, sentence} from './format.js';
+import {clock, limitPhrase, number, plural, readable, sentence} from './format.js';
 import {definitionList, heading, note, policyLink, section, table} from './components.js';
 import {numberOf, shownName} from './names.js';
 import {amount, dayChart, incomplete, unitsOf, usageURL} from './usage.js';
@@ -24,7 +24,8 @@ function status(c) {
   if (c.suspended) return ['is suspended', true];
   const banned = c.usage.find(u => u.banned_until);
   if (banned) return [`is banned by ${banned.policy}`, true];
-  const [exhausted] = c.usage.flatMap(u => u.limits.filter(l => l.remaining <= 0).map(l => limitName(u.policy, l.name)));
+  const phrase = (u, l) => (l.credits ? `the prepaid balance of ${u.policy}` : limitPhrase(u.policy, l.name));
+  const [exhausted] = c.usage.flatMap(u => u.limits.filter(l => l.remaining <= 0).map(l => phrase(u, l)));
   if (exhausted) return [`has used up ${exhausted}`, true];
   if (!isKnown(c)) return ['has no record, API key or recent usage'];
   return [c.usage.length > 0 ? 'is within the limits below' : 'has no limits to show'];
@@ -61,7 +62,7 @@ export function customer({detail, hide, failures}) {
           'Recent denials',
           '',
           c.denials.length === 0 && note('None.'),
-          definitionList(c.denials.map((d, i) => [clock(d.time), h('a', {href: `#/why/${d.id}`}, detail.summaries[i])])),
+          recentDenials(c.denials, detail.summaries),
         ),
       ),
     ),
@@ -69,11 +70,29 @@ export function customer({detail, hide, failures}) {
   ];
 }
 
+// recentDenials shows each reason once, with a link to its latest denial.
+function recentDenials(denials, summaries) {
+  const reasons = new Map();
+  denials.forEach((d, i) => {
+    const {latest = d, requests = 0} = reasons.get(summaries[i]) ?? {};
+    reasons.set(summaries[i], {latest, requests: requests + d.denials, since: d.time});
+  });
+  return definitionList(
+    [...reasons].map(([summary, {latest, requests, since}]) => [
+      clock(latest.time),
+      [
+        h('a', {href: `#/why/${latest.id}`}, summary),
+        requests > 1 && h('div', {}, h('small', {}, `${number(requests)} requests since ${clock(since)}`)),
+      ],
+    ]),
+  );
+}
+
 function limits(c, u, hide) {
   const override = c.overrides.find(o => o.policy === u.policy && o.key === u.key);
   return section(
     ['Limits of ', policyLink(u.policy)],
-    !hide && u.key !== c.id && h('bdi', {}, u.key),
+    !hide && readable(u.key) !== c.id && h('bdi', {}, readable(u.key)),
     u.banned_until && h('p', {class: 'alarm'}, `Banned until ${moment(u.banned_until)}.`),
     u.limits.length === 0 && note('Unlimited.'),
     u.limits.map(l => {

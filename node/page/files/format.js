@@ -14,6 +14,16 @@ export const clock = time => new Date(time).toISOString().slice(11, 19);
 
 export const limitName = (policy, limit) => (!limit || limit === policy ? policy : `${policy}:${limit}`);
 
+// limitPhrase is limitName for the middle of a sentence.
+export const limitPhrase = (policy, limit) =>
+  !limit || limit === policy ? `the limit of ${policy}` : `the ${limit} limit of ${policy}`;
+
+// readable undoes the escaping of the parts of a key that were escaped only for their quotation marks.
+export const readable = key =>
+  key.replace(/"((?:[^"\\]|\\.)*)"/g, (quoted, part) =>
+    part.includes('"') && /^(?:[^|\\]|\\["\\])*$/.test(part) ? part.replace(/\\(.)/g, '$1') : quoted,
+  );
+
 export const sentence = text => text[0].toUpperCase() + text.slice(1) + '.';
 
 export const sum = numbers => numbers.reduce((a, b) => a + b, 0);

@@ -106,7 +106,8 @@ const isAuthError = failure => [401, 403].includes(failure?.status);
 
 async function poll() {
   for (;;) {
-    const tick = new Promise(resolve => setTimeout(resolve, 1000));
+    const interval = Math.max(1000, 5 * (state.overview?.nodes.length ?? 0)); // a large fleet is surveyed less often
+    const tick = new Promise(resolve => setTimeout(resolve, interval));
     if (!state.paused && !document.hidden && !isAuthError(state.failures.overview)) await refresh();
     await tick;
   }

@@ -3,6 +3,7 @@
 import {h} from './dom.js';
 import {plural} from './format.js';
 import {gaps} from './gaps.js';
+import {failingKeys, unusualNotice} from './signals.js';
 import {
   advice,
   checks,
@@ -67,7 +68,8 @@ export function overview({overview: o}) {
         o?.health.alarm && h('a', {href: '#/cluster'}, 'What to do'),
       ),
     ),
-    o && [gaps(o), h('div', {class: 'beside'}, checks(o), events(o, 5)), limits(o), keys(o)],
+    o && [gaps(o), unusualNotice(o)],
+    o && [h('div', {class: 'beside'}, checks(o), events(o, 5)), limits(o), keys(o), failingKeys(o)],
   ];
 }
 
@@ -105,6 +107,7 @@ export function policy({overview: o, detail: text, argument: name, hide}) {
     heading(o.fullness.headline, o.fullness.alarm),
     note(o.fullness.detail),
     gaps(o),
+    unusualNotice(o),
     h(
       'div',
       {class: 'beside'},
@@ -118,5 +121,6 @@ export function policy({overview: o, detail: text, argument: name, hide}) {
     ),
     limits(o),
     keys(o),
+    failingKeys(o),
   ];
 }

@@ -1,7 +1,7 @@
 // The Try view: which policies match a request, and whether it would pass now.
 
 import {h} from './dom.js';
-import {duration, limitName, number, sentence} from './format.js';
+import {duration, limitName, number, sentence, readable} from './format.js';
 import {definitionList, heading, note, policyLink, section} from './components.js';
 
 // parsePairs parses lines of name=value into an object, and converts each value with parse.
@@ -84,7 +84,7 @@ function policies(x, hide) {
     policyLink(p.policy),
     [
       !hide && sentence(p.why),
-      p.key && !hide && [' Key: ', h('bdi', {}, p.key)],
+      p.key && !hide && [' Key: ', h('bdi', {}, readable(p.key))],
       p.breaker && h('div', {class: 'alarm'}, sentence(`its breaker is ${hide ? 'open' : p.breaker}`)),
       p.limits?.map(l =>
         h(

@@ -56,12 +56,30 @@ export function usage({detail: v, argument, hide, failures}) {
       unit && chooser('Unit', unitsOf(days).map(u => link(unitName(u), {unit: u}, u === unit))),
     ),
     incomplete(days),
+    v.unusual && unusual(v.unusual, hide),
     unit ? section('By day', `${unitName(unit)}, UTC`, dayChart(days, unit)) : note('Usage appears after about a minute.'),
     v.refused && note(sentence(v.refused)),
     v.top && section(subject ? 'Models' : 'Customers', `by ${unitName(unit ?? '')}`, table(v.top, [first, ...amounts])),
     v.more && note(`${number(v.more)} more are in drossel meter report ${days.policy}.`),
     subject && unit && section('Days', '', table(days.rows, [['Day', '', r => r.day], ...amounts])),
   ];
+}
+
+// unusual lists the customers who are far above their own recent days, with a row for each unit that stands out.
+function unusual(rows, hide) {
+  const customer = r => [h('a', {href: customerURL(r.subject)}, shownName(r.subject, hide)), h('small', {}, r.day)];
+  return section(
+    'Unusual usage',
+    'over five times a busy day of the two weeks before',
+    table(
+      rows.flatMap(r => Object.keys(r.usual).map(unit => ({...r, unit}))),
+      [
+        ['Customer', '', customer],
+        ['Used', 'number', r => [h('span', {class: 'red'}, number(r.usage[r.unit])), h('small', {}, unitName(r.unit))]],
+        ['Usual', 'number', r => number(r.usual[r.unit])],
+      ],
+    ),
+  );
 }
 
 export const incomplete = report =>

@@ -33,7 +33,7 @@ export function why({overview: o, detail: r}) {
     note(
       r.degraded
         ? 'A fallback decided.'
-        : r.decided_by !== 'breaker' && 'The policies denied it. No failure was involved.',
+        : !r.shadow && r.decided_by !== 'breaker' && 'The policies denied it. No failure was involved.',
     ),
     asCustomer,
     h(
@@ -43,7 +43,7 @@ export function why({overview: o, detail: r}) {
         'div',
         {},
         r.course && denialChart(r),
-        section('Message for the customer', '', copyable(r.for_customer, 'p')),
+        r.for_customer && section('Message for the customer', '', copyable(r.for_customer, 'p')),
         r.reset && section('Or reset the usage', 'overrides and the bill stay', copyable(r.reset)),
         r.raise && section('Or double the limit', 'for this key and this limit only', copyable(r.raise)),
       ),
@@ -61,13 +61,14 @@ export function why({overview: o, detail: r}) {
 function denialChart(r) {
   const from = Date.parse(r.course.from);
   const elapsedSteps = Math.max(r.course.denials.findLastIndex(n => n > 0) + 1, (Date.now() - from) / step);
+  const name = r.shadow ? 'Shadow denials' : 'Denied';
   const values = r.course.denials.slice(0, elapsedSteps).map(n => (n * 1000) / step);
   return (
     values.length > 0 &&
     section(
-      'Denials of this key per second',
+      `${r.shadow ? 'Shadow denials' : 'Denials'} of this key per second`,
       'all nodes',
-      timeChart(from, [{name: 'Denied', kind: 'denied', values, height: 150}], {time: r.time, text: 'this denial'}),
+      timeChart(from, [{name, kind: 'denied', values, height: 150}], {time: r.time, text: 'this denial'}),
     )
   );
 }

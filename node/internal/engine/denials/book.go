@@ -12,10 +12,12 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// A Limit identifies one limit of one key. Key is zero if no bucket was involved.
+// A Limit identifies one limit of one key. Key is zero if no bucket was involved. For an API key
+// that was not accepted, Key is where it would be stored, and Name is the verdict.
 type Limit struct {
 	Key          bucket.ID
 	Policy, Name string
+	Shadow       bool `json:",omitempty"` // the limit is in shadow mode, so it only would have denied
 }
 
 // Request holds the recorded attributes of a request. It contains no secrets.
@@ -35,6 +37,7 @@ type Denial struct {
 	Began    time.Time      // when the run of similar denials began (see runGap)
 	Rule     *bucket.Limit  // the denying limit, or nil
 	Breaker  string         // who opened the denying breaker, and why
+	APIKey   *APIKey        `json:",omitempty"`
 	Count    int64          // set only in the copies that a Book returns
 	Cost     int64
 	Money    bool // Cost and tallies are billionths of the currency
@@ -50,11 +53,18 @@ type dedupKey struct {
 	degraded bool
 }
 
-func (d *Denial) dedupKey() dedupKey { return dedupKey{d.Limit, d.Request.Tenant, d.Decision.Degraded} }
+func (d *Denial) dedupKey() dedupKey {
+	if d.APIKey != nil { // which determines the tenant
+		return dedupKey{Limit: d.Limit}
+	}
+	return dedupKey{d.Limit, d.Request.Tenant, d.Decision.Degraded}
+}
 
 const (
 	shards = 16
-	// These bounds are per shard. A node has at most 32,768 denials and 8,192 tallies.
+	// Limits in shadow mode and guessed API keys have shards of their own, so that they evict no others.
+	shadowShards, guessShards = 4, 1
+	// These bounds are per shard. A node has at most 32,768 ordinary denials and 8,192 tallies.
 	maxDenials, maxTallies = 2048, 512
 	// dedupWindow is how long similar denials share an ID, so that one busy key cannot evict all
 	// others.
@@ -71,7 +81,7 @@ type Book struct {
 	Watched
 	Names     Names
 	retention time.Duration
-	shards    [shards]shard
+	shards    [shards + shadowShards + guessShards]shard
 	busy      [1024]atomic.Pointer[Denial] // lock-free cache of each key's latest denial; written under the shard's lock
 }
 
@@ -92,7 +102,23 @@ func New(retention time.Duration) *Book {
 	return b
 }
 
-func (b *Book) shard(key bucket.ID) *shard { return &b.shards[key.Lo%shards] }
+func (b *Book) shard(l Limit) *shard {
+	switch {
+	case l.Shadow:
+		return &b.shards[shards+l.Key.Lo%shadowShards]
+	case l.isGuess():
+		return &b.shards[shards+shadowShards]
+	}
+	return &b.shards[l.Key.Lo%shards]
+}
+
+// shardsOf returns the shards with the denials of limits in shadow mode, or those with ordinary ones.
+func (b *Book) shardsOf(shadow bool) []shard {
+	if shadow {
+		return b.shards[shards : shards+shadowShards]
+	}
+	return b.shards[:shards]
+}
 
 func (b *Book) busySlot(key bucket.ID) *atomic.Pointer[Denial] {
 	return &b.busy[key.Hi%uint64(len(b.busy))]
@@ -125,7 +151,7 @@ func (d *Denial) snapshot() *Denial {
 // Repeat counts a denial under the ID of a recent similar one, and returns that ID. If ok is false,
 // call Deny.
 func (b *Book) Repeat(now bucket.Instant, l Limit, tenant string, degraded bool) (id policy.DenialID, ok bool) {
-	s := b.shard(l.Key)
+	s := b.shard(l)
 	s.Lock()
 	defer s.Unlock()
 	d := s.latest[dedupKey{l, truncate(tenant), degraded}]
@@ -153,7 +179,7 @@ func (b *Book) Deny(d Denial) policy.DenialID {
 		*text = strings.Clone(truncate(*text))
 	}
 	d.count, d.Began = new(atomic.Int64), d.Time
-	s := b.shard(d.Key)
+	s := b.shard(d.Limit)
 	s.Lock()
 	defer s.Unlock()
 	if last := s.latest[d.dedupKey()]; last != nil && d.Time.Sub(last.Time) < runGap {
@@ -173,7 +199,7 @@ func truncate(text string) string { return text[:min(len(text), MaxText)] }
 // dropDenial removes a denial from the indexes. Its shard is locked. It returns true for use in
 // slices.DeleteFunc.
 func (b *Book) dropDenial(d *Denial) bool {
-	if s := b.shard(d.Key); s.latest[d.dedupKey()] == d {
+	if s := b.shard(d.Limit); s.latest[d.dedupKey()] == d {
 		delete(s.latest, d.dedupKey())
 	}
 	b.busySlot(d.Key).CompareAndSwap(d, nil)
@@ -182,7 +208,7 @@ func (b *Book) dropDenial(d *Denial) bool {
 
 // Find returns a copy of the denial with the given ID, or nil.
 func (b *Book) Find(now time.Time, id policy.DenialID) (found *Denial) {
-	for i := 0; i < shards && found == nil; i++ {
+	for i := 0; i < len(b.shards) && found == nil; i++ {
 		s := &b.shards[i]
 		s.Lock()
 		at := slices.IndexFunc(s.denials, func(d *Denial) bool {

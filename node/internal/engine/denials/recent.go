@@ -22,16 +22,17 @@ func (s *shard) each(since time.Time, do func(*Denial)) {
 
 // MostDenied returns the latest denial of each of the most denied keys, up to limit. An empty
 // policy means all policies. Count is the key's total since the given time.
-func (b *Book) MostDenied(since time.Time, policy string, limit int) (found []Denial) {
+func (b *Book) MostDenied(since time.Time, policy string, shadow bool, limit int) (found []Denial) {
 	type sum struct {
 		latest *Denial
 		count  int64
 	}
 	var sums []sum
 	at := make(map[Limit]int)
-	for i := range b.shards {
+	all := b.shardsOf(shadow)
+	for i := range all {
 		clear(at)
-		b.shards[i].each(since, func(d *Denial) {
+		all[i].each(since, func(d *Denial) {
 			if d.Key == (bucket.ID{}) || d.Policy == "" || policy != "" && d.Policy != policy {
 				return
 			}
@@ -54,10 +55,11 @@ func (b *Book) MostDenied(since time.Time, policy string, limit int) (found []De
 }
 
 // Latest returns a copy of the latest denial whose key, key part or tenant equals name, or nil.
-func (b *Book) Latest(now time.Time, name string) (found *Denial) {
+func (b *Book) Latest(now time.Time, name string, shadow bool) (found *Denial) {
 	name = truncate(name)
-	for i := range b.shards {
-		b.shards[i].each(now.Add(-b.retention), func(d *Denial) {
+	all := b.shardsOf(shadow)
+	for i := range all {
+		all[i].each(now.Add(-b.retention), func(d *Denial) {
 			r := &d.Request
 			matches := r.Key == name || r.Tenant == name || slices.Contains(r.Parts, name)
 			if matches && (found == nil || d.Time.After(found.Time)) {
@@ -72,7 +74,7 @@ func (b *Book) Latest(now time.Time, name string) (found *Denial) {
 // customer of a denial.
 func (b *Book) OfCustomer(now time.Time, id string, customerOf func(*Denial) string, limit int) (found []*Denial) {
 	id = truncate(id)
-	for i := range b.shards {
+	for i := range shards {
 		b.shards[i].each(now.Add(-b.retention), func(d *Denial) {
 			if customerOf(d) == id {
 				found = append(found, d.snapshot())
@@ -86,7 +88,7 @@ func (b *Book) OfCustomer(now time.Time, id string, customerOf func(*Denial) str
 // Series returns a time series of the denials of l, with the given start, step and length.
 func (b *Book) Series(l Limit, from time.Time, step time.Duration, steps int) []int64 {
 	counts := make([]int64, steps)
-	b.shard(l.Key).each(from, func(d *Denial) {
+	b.shard(l).each(from, func(d *Denial) {
 		if i := int(d.Time.Sub(from) / step); d.Limit == l && i < steps {
 			counts[i] += d.count.Load()
 		}

@@ -91,7 +91,7 @@ func (t *Tally) Merge(o *Tally) {
 // Count adds a request's usage to the open tally of l. If there is none, it returns false: call
 // Open, and then Count again.
 func (b *Book) Count(now time.Time, l Limit, r *Request, taken int64) bool {
-	s := b.shard(l.Key)
+	s := b.shard(l)
 	s.Lock()
 	defer s.Unlock()
 	t := s.open[l]
@@ -109,7 +109,7 @@ func (b *Book) Count(now time.Time, l Limit, r *Request, taken int64) bool {
 // readable name.
 func (b *Book) Open(now, ends time.Time, window time.Duration, l Limit, key string) {
 	t := &Tally{First: now, limit: l, key: strings.Clone(truncate(key)), ends: ends, relevantUntil: ends.Add(window)}
-	s := b.shard(l.Key)
+	s := b.shard(l)
 	s.Lock()
 	defer s.Unlock()
 	if len(s.tallies) == maxTallies {
@@ -129,7 +129,8 @@ func (s *shard) dropTally(t *Tally) bool {
 
 // Sum merges the tallies of l that overlap the given interval.
 func (b *Book) Sum(l Limit, from, until time.Time) (sum Tally) {
-	s := b.shard(l.Key)
+	l.Shadow = false // usage is tallied in either mode
+	s := b.shard(l)
 	s.Lock()
 	defer s.Unlock()
 	for _, t := range s.tallies {

@@ -76,7 +76,7 @@ func (a *apiKeys) identify(
 		a.noteStored(ctx, set, a.storeID(k.Hash), k.Hash, req.Ago)
 	}
 	if decided = keys.Denies(v) && !set.Exempts(req); decided {
-		a.deny(v, req, d)
+		a.deny(set, v, req, d)
 	}
 	return decided
 }
@@ -104,7 +104,7 @@ func (a *apiKeys) denyMissing(set *rules.Set, req *policy.Request, d *policy.Dec
 	}
 	a.count(req, policy.KeyMissing)
 	if decided = keys.Denies(policy.KeyMissing); decided {
-		a.deny(policy.KeyMissing, req, d)
+		a.deny(set, policy.KeyMissing, req, d)
 	}
 	return decided
 }
@@ -116,7 +116,7 @@ func (a *apiKeys) count(req *policy.Request, v policy.KeyVerdict) {
 }
 
 // deny denies a request for its API key, and records that.
-func (a *apiKeys) deny(v policy.KeyVerdict, req *policy.Request, d *policy.Decision) {
+func (a *apiKeys) deny(set *rules.Set, v policy.KeyVerdict, req *policy.Request, d *policy.Decision) {
 	switch {
 	case req.Refund: // it denies nothing that is decided with it; the engine reports the error
 		*d = policy.Decision{Allowed: true, DecidedBy: policy.InvalidAPIKey, Node: a.cl.Name}
@@ -124,11 +124,28 @@ func (a *apiKeys) deny(v policy.KeyVerdict, req *policy.Request, d *policy.Decis
 	case v == policy.KeyUnchecked:
 		*d = a.denial(v)
 		a.unchecked.Add(1)
+		a.denials.Denied(nil, 0, req, d)
 	default:
 		*d = a.denial(v)
 		a.denied.Add(1)
+		a.keepDenial(set, v, req.Attributes[set.Policies.APIKeys().Attribute], d)
 	}
-	a.denials.Denied(nil, 0, req, d)
+}
+
+// keepDenial records why the key with the given text was not accepted, and its owner if this node knows them.
+func (a *apiKeys) keepDenial(set *rules.Set, v policy.KeyVerdict, text string, d *policy.Decision) {
+	if a.denials.Book == nil {
+		return
+	}
+	hash := policy.HashKey(text)
+	found, _ := set.APIKeys.Find(set.APIKeys.ID(text), a.cl.Elapsed(), a.watch)
+	owner := found.Key
+	if v == policy.KeyUnknown || v == policy.KeyRevoked {
+		if owner = a.removed.Find(hash); owner != nil {
+			v = policy.KeyRevoked
+		}
+	}
+	a.denials.Rejected(v, a.storeID(hash), owner, d)
 }
 
 // denial returns the decision for a verdict other than KeyValid.

@@ -2,7 +2,6 @@ package identity
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -26,14 +25,7 @@ func mayBeLateCharge(op Operation, req *policy.Request) bool {
 
 // isLateCharge reports whether an identified request only charges policies with cost.after.
 func isLateCharge(op Operation, set *rules.Set, req *policy.Request) bool {
-	if !mayBeLateCharge(op, req) {
-		return false
-	}
-	if req.Policy != "" {
-		return set.HasEnded(req, false)
-	}
-	matching, _ := set.Match(nil, nil, req, nil) // none, if the request is invalid
-	return len(matching) > 0 && !slices.ContainsFunc(matching, func(r *rules.Rule) bool { return !r.Policy.CostAfter })
+	return mayBeLateCharge(op, req) && set.OnlyCharges(req)
 }
 
 // verifyEnded is asked about a key with the verdict v, which is not valid. If req finishes an earlier

@@ -14,7 +14,7 @@ import (
 //   - shadow, except, required and exempt do not excuse a key, and the policies need no api_keys;
 //   - a lookup may take gatewayTimeout, and a cached key is not used while its owner is unreachable;
 //   - a key is not looked up under its policy.FormerHash;
-//   - the gateway counts the verdicts itself, and an invalid key leaves no denial record.
+//   - the gateway counts the verdicts itself, and the client of an invalid key gets no denial ID.
 
 // gatewayTimeout is long enough for another node to take over from a key's owner that has crashed.
 const gatewayTimeout = 2 * time.Second
@@ -42,6 +42,9 @@ func (id *Identifier) authenticate(ctx context.Context, set *rules.Set, req *pol
 	}
 	if verdict != policy.KeyValid {
 		*d = id.keys.denial(verdict)
+		if verdict == policy.KeyExpired || verdict == policy.KeyMisplaced { // operators find these by their owner
+			id.keys.keepDenial(set, verdict, text, new(*d))
+		}
 		return Result{Outcome: Denied, Verdict: verdict}
 	}
 	req.Identify(owner)

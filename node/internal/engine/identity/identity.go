@@ -120,9 +120,9 @@ func (id *Identifier) Identify(
 	case NoAttributes:
 		return deniedIf(id.keys.denyMissing(set, req, d))
 	case Gateway:
-		return id.authenticate(ctx, set, req, d)
+		return id.countDenied(req, id.authenticate(ctx, set, req, d))
 	case GatewayUser:
-		return deniedIf(id.customers.identifyForGateway(ctx, set, req, d))
+		return id.countDenied(req, deniedIf(id.customers.identifyForGateway(ctx, set, req, d)))
 	}
 	if keys := set.Policies.APIKeys(); keys != nil && req.Attributes != nil {
 		if keys.Invalid != "" && (op == Check || op == Reserve) {
@@ -136,6 +136,14 @@ func (id *Identifier) Identify(
 		}
 	}
 	return deniedIf(set.HasCustomers && op != JoinedPieces && id.customers.identify(ctx, op, set, req, d))
+}
+
+// countDenied counts a gateway's request if it ends here. The others are counted when they are checked.
+func (id *Identifier) countDenied(req *policy.Request, r Result) Result {
+	if r.Outcome == Denied {
+		id.keys.denials.Requests.Add(req, false)
+	}
+	return r
 }
 
 func deniedIf(denied bool) Result {

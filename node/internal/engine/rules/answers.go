@@ -27,12 +27,7 @@ const holdRetryAfter = time.Millisecond
 // Describe combines one or more answers into d. late means that all keys admitted the request, but
 // not at the same time, so that it is denied.
 func Describe(answers []Answer, late bool, d *policy.Decision) {
-	best := &answers[0]
-	for i := range answers[1:] {
-		if a := &answers[i+1]; a.outranks(best) {
-			best = a
-		}
-	}
+	best := &answers[Decisive(answers)]
 	*d = *best.Decision
 	if best.Unlimited { // then all answers are unlimited
 		d.Remaining = 0
@@ -61,6 +56,16 @@ func Describe(answers []Answer, late bool, d *policy.Decision) {
 		d.Overage = false
 		d.RetryAfter = holdRetryAfter
 	}
+}
+
+// Decisive returns the index of the answer that a decision reports.
+func Decisive(answers []Answer) (best int) {
+	for i := 1; i < len(answers); i++ {
+		if answers[i].outranks(&answers[best]) {
+			best = i
+		}
+	}
+	return best
 }
 
 // outranks reports whether a describes the request better than b. The order is the same as among

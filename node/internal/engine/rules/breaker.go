@@ -79,6 +79,19 @@ func (s *Set) HasEnded(req *policy.Request, reserves bool) bool {
 		named != nil && req.Limit == nil && named.hasEnded(req, reserves)
 }
 
+// OnlyCharges reports whether all policies of a check charge it as the cost of a finished request.
+func (s *Set) OnlyCharges(req *policy.Request) bool {
+	if req.CheckOnly || req.Phase == policy.Admission || req.Limit != nil {
+		return false
+	}
+	if req.Policy != "" {
+		return s.HasEnded(req, false)
+	}
+	var buf [8]*Rule
+	matching, _ := s.Match(nil, nil, req, buf[:0]) // none, if the request is invalid
+	return len(matching) > 0 && !slices.ContainsFunc(matching, func(r *Rule) bool { return !r.Policy.CostAfter })
+}
+
 // hasEnded reports whether req concerns a finished request: it is a refund, or a cost that is
 // charged afterwards.
 func (r *Rule) hasEnded(req *policy.Request, reserves bool) bool {

@@ -27,6 +27,7 @@ const (
 	ByPrefetched                // tokens prefetched from Redis
 	ByShadow                    // a shadow limit, counted in addition to the check itself
 	ByBreaker                   // the policy's manually opened breaker
+	Unreported                  // a use of the policy that is no verdict, such as a charge or another policy's denial
 	numDeciders
 )
 
@@ -54,8 +55,8 @@ func (c *Counts) allocate() *[stripes]stripe {
 // A stripe has one counter per decider and verdict. So a check costs one atomic addition, and no
 // derived sum ever decreases.
 type stripe struct {
-	decided [numDeciders]struct{ allowed, denied atomic.Uint64 }
 	_       [192 - 16*numDeciders]byte // pad to whole cache lines
+	decided [numDeciders]struct{ allowed, denied atomic.Uint64 }
 }
 
 // Add counts one check of a key in a partition.

@@ -14,6 +14,8 @@ type Denials struct {
 		atomic.Uint64
 		_ [56]byte
 	}
+	// Shadow counts what the limit would have denied in shadow mode. Sum does not include it.
+	Shadow atomic.Uint64
 	// Latest is a recent denial, or nil.
 	Latest atomic.Pointer[Denial]
 }
@@ -25,12 +27,7 @@ type Denial struct {
 }
 
 // Add counts a denial of a key in a partition.
-func (d *Denials) Add(partition int) { d.AddN(partition, 1) }
-
-// AddN counts n denials.
-func (d *Denials) AddN(partition int, n uint64) {
-	d.stripes[uint(partition)%uint(len(d.stripes))].Add(n)
-}
+func (d *Denials) Add(partition int) { d.stripes[uint(partition)%uint(len(d.stripes))].Add(1) }
 
 // Sum returns the count.
 func (d *Denials) Sum() (sum uint64) {

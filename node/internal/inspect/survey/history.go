@@ -16,16 +16,17 @@ import (
 type Name struct{ Policy, Limit string }
 
 // Figures holds counts or rates of checks, indexed by the constants below.
-type Figures [5]float64
+type Figures [6]float64
 
-// The indexes of Figures. A limit has only Denied. ByRule and DeniedByRule count decisions of
-// fallbacks.
+// The indexes of Figures. A limit has only Denied and ShadowDenied. ByRule and DeniedByRule count
+// decisions of fallbacks.
 const (
 	Admitted = iota
 	Denied
 	ByRule
 	DeniedByRule
 	Forwarded
+	ShadowDenied
 )
 
 // Counters returns the cumulative counts since the node started.

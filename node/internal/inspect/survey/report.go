@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -24,6 +25,10 @@ type Report struct {
 	Limits  []overview.Limit
 	Keys    []Key
 	Events  []overview.Event
+	// Troubled has the keys with the most errors, fallbacks, failed calls and forwarded checks.
+	Troubled []Key `json:",omitempty"`
+	// Unusual is overview.Overview.UnusualSubjects for all policies. Only one node reports it.
+	Unusual map[string]int `json:",omitempty"`
 	// Names has the names of the keys in Query.Name, with "" for unknown ones.
 	Names []string
 }
@@ -59,7 +64,8 @@ func RankLimits[T any](all []T, limit func(*T) *overview.Limit) (first []T) {
 }
 
 func compareLimits(a, b *overview.Limit) int {
-	order := cmp.Or(cmp.Compare(b.Denied, a.Denied), cmp.Compare(b.Waiting, a.Waiting))
+	order := cmp.Or(
+		cmp.Compare(b.Denied, a.Denied), cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.ShadowDenied, a.ShadowDenied))
 	for i := len(a.Keys) - 1; order == 0 && i >= 0; i-- {
 		order = cmp.Compare(b.Keys[i], a.Keys[i])
 	}
@@ -77,6 +83,7 @@ func Merge(o *overview.Overview, reports []*Report) []Key {
 	for i, l := range o.Limits {
 		limits[Name{l.Policy, l.Name}] = &o.Limits[i]
 	}
+	o.UnusualSubjects = make(map[string]int)
 	var keys []Key
 	for _, r := range reports {
 		add(&h.Admitted, r.History.Admitted)
@@ -86,6 +93,11 @@ func Merge(o *overview.Overview, reports []*Report) []Key {
 		for _, l := range r.Limits {
 			if sum := limits[Name{l.Policy, l.Name}]; sum != nil {
 				addLimit(sum, &l)
+			}
+		}
+		for name, subjects := range r.Unusual {
+			if subjects > 0 && (o.Policy == "" || o.Policy == name) {
+				o.UnusualSubjects[name] = subjects
 			}
 		}
 		keys, o.Events = append(keys, r.Keys...), append(o.Events, r.Events...)
@@ -130,6 +142,7 @@ func add(sum *[]float64, rates []float64) {
 
 func addLimit(sum, l *overview.Limit) {
 	sum.Denied = rounded(sum.Denied + l.Denied)
+	sum.ShadowDenied = rounded(sum.ShadowDenied + l.ShadowDenied)
 	sum.Waiting, sum.Learned = sum.Waiting+l.Waiting, sum.Learned+l.Learned
 	sum.InFlight, sum.Failing = sum.InFlight+l.InFlight, sum.Failing+l.Failing
 	sum.Queue, sum.Banned = sum.QueueText(), sum.Banned+l.Banned
@@ -153,28 +166,31 @@ func mergeKeys(all []Key) (merged []Key) {
 		sum.Key.Key = cmp.Or(sum.Key.Key, k.Key.Key)
 		sum.Used = max(sum.Used, k.Used)
 		sum.Denied = sum.Denied + k.Denied
+		sum.ShadowDenied += k.ShadowDenied
 		sum.Banned = sum.Banned || k.Banned
-		if k.Denied > 0 && k.Since.Before(sum.Since) {
+		if k.Denied+k.ShadowDenied > 0 && k.Since.Before(sum.Since) {
 			sum.Since = k.Since
 		}
 	}
 	return merged
 }
 
-// chooseKeys returns the most denied keys, the most used of the other keys, and the top key of each
-// given limit.
+// chooseKeys returns the most denied keys, those that limits in shadow mode would deny most, the most
+// used of the other keys, and the top key of each given limit.
 func chooseKeys(all []Key, limits []overview.Limit) (chosen []Key) {
 	slices.SortStableFunc(all, func(a, b Key) int {
-		return cmp.Or(cmp.Compare(b.Denied, a.Denied), cmp.Compare(b.Used, a.Used))
+		return cmp.Or(
+			cmp.Compare(b.Denied, a.Denied), cmp.Compare(b.ShadowDenied, a.ShadowDenied), cmp.Compare(b.Used, a.Used))
 	})
 	needsKey := make(map[string]bool)
 	for _, l := range limits {
 		needsKey[l.Name] = true
 	}
-	seen := make(map[bool]int) // by whether they were denied
+	seen := make(map[[2]bool]int)
 	for _, k := range all {
-		seen[k.Denied > 0]++
-		if seen[k.Denied > 0] <= shownKeys || needsKey[k.Limit] && k.Used > 0 {
+		kind := [...]bool{k.Denied > 0, k.ShadowDenied > 0}
+		seen[kind]++
+		if seen[kind] <= shownKeys || needsKey[k.Limit] && k.Used > 0 {
 			chosen = append(chosen, k)
 			needsKey[k.Limit] = needsKey[k.Limit] && k.Used == 0
 		}
@@ -192,15 +208,20 @@ const keyEvents = 3
 func Finish(o *overview.Overview, keys []Key) {
 	for i, k := range keys {
 		shown := k.Key
-		shown.Key, shown.Hash = cmp.Or(shown.Key, Hash(k.ID)), Hash(k.ID)
+		shown.Key, shown.Hash = cmp.Or(Readable(shown.Key), Hash(k.ID)), Hash(k.ID)
 		o.Keys = append(o.Keys, shown)
 		if i < keyEvents && k.Denied > 0 {
+			by := k.Limit
+			if limit, ok := strings.CutPrefix(by, k.Policy+":"); ok {
+				by = "the " + limit + " limit of " + k.Policy
+			}
 			o.Events = append(o.Events, overview.Event{
-				Time: k.Since, Key: shown.Key, Text: "began to be denied by " + k.Limit + ".",
+				Time: k.Since, Key: shown.Key, Text: "began to be denied by " + by + ".",
 			})
 		}
 	}
 	slices.SortStableFunc(o.Events, func(a, b overview.Event) int { return b.Time.Compare(a.Time) })
+	o.Events = slices.CompactFunc(o.Events, func(a, b overview.Event) bool { return a.Key == b.Key && a.Text == b.Text })
 	o.Events = o.Events[:min(len(o.Events), shownEvents)]
 	o.Conclude()
 }
