@@ -124,10 +124,13 @@ func (o *Overview) faultTolerance() string {
 	return "No further node may fail."
 }
 
-// enforcement returns a sentence on whether fallbacks have admitted checks recently.
+// enforcement returns a sentence on whether fallbacks or gaps have admitted checks recently.
 func (o *Overview) enforcement() string {
 	if lastMinute(o.History.ByRule) > 0 {
 		return "Fallbacks admitted checks in the last minute, and denied none."
+	}
+	if slices.ContainsFunc(o.Gaps, func(g Gap) bool { return !g.MayBeIntended }) {
+		return "Some limits do not apply: run drossel doctor."
 	}
 	return "Limits are enforced normally."
 }

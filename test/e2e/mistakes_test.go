@@ -237,6 +237,6 @@ func TestMistakesOnDashboard(t *testing.T) {
 	}
 	b := newBrowser(t)
 	b.open("http://" + other.http + "/ui")
-	b.shows(`domain "<b>prod"`, `The nearest is "web"`, "/v1/auth get 404", "WWW")
+	b.shows(`domain "<b>prod"`, `The nearest is "web"`, "/v1/auth get 404", "WWW", "Some limits do not apply")
 	b.fits("mistakes")
 }

@@ -99,7 +99,7 @@ var libraries = []library{
 		{"9d491aea731237273f4274f9ed9660b432b23791", "2.2.3 to 3.0.5", withKeys(2, 0, springHit)},
 		{"76a566c51f92d8f643d16e0ef0101663d5380dba", "3.0.6 to 4.0.0", withKeys(2, 0, springHit)},
 		{"775635cca91092477cbcee85fd800accb6adc4b2", "4.0.1 to 4.2.7", withKeys(2, 0, springHit)},
-		{"0ad5736ed1c04aae6ec194376c784b89b8c08a7a", "4.3.0 to 5.0.3", withKeys(2, 0, springHit)},
+		{"0ad5736ed1c04aae6ec194376c784b89b8c08a7a", "4.3.0 to 5.1.0", withKeys(2, 0, springHit)},
 	}},
 	{name: "go-redis/redis_rate", differs: redisRateNote, scripts: []scriptVersion{
 		{"ed56c8a55853f0875fb1b3ec6a5f0d599ae50fb7", "v9.0.1 to v9.0.2", withKey(redisRateRounded)},
