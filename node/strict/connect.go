@@ -30,6 +30,9 @@ func (e *endpoint) watch(ctx context.Context) {
 	var background sync.WaitGroup
 	defer background.Wait()
 	e.connect(ctx)
+	if c := e.client.Load(); c != nil {
+		background.Go(func() { warmUp(ctx, *c) })
+	}
 	var attempted, announced time.Time
 	for sleep(ctx, probeInterval) {
 		if e.stale.Load() && time.Since(attempted) >= reconnectInterval {
@@ -80,6 +83,19 @@ func (e *endpoint) connect(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// warmUp opens the other connections to a single server. rueidis picks one of up to four at random, and
+// opens it on first use, which in a distant region takes longer than a check may.
+func warmUp(ctx context.Context, c rueidis.Client) {
+	const calls = 32
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout+writeTimeout)
+	defer cancel()
+	var wg sync.WaitGroup
+	for range calls {
+		wg.Go(func() { c.Do(ctx, c.B().Exists().Key(redis.ProbeKey).Build()) })
+	}
+	wg.Wait()
 }
 
 // reconnect replaces the client if a new one can write, and then returns the old one.
