@@ -1055,9 +1055,9 @@ derived:
     name: OverviewGap
     about: A limit that does not apply to the traffic.
     fields:
-      kind: What is missing or unknown. One of `attribute`, `unit`, `tier` and `in_flight`.
+      kind: What is missing or unknown. One of `attribute`, `unit`, `tier`, `in_flight`, `price`, `unmatched`, `refused`, `descriptor`, `after` and `hits`.
       name: The attribute, unit or tier.
-      may_be_intended: The tier resembles no known one, so it may be meant to get the default limits.
+      may_be_intended: A correct configuration can have this finding too.
   overview.History:
     name: OverviewHistory
     about: Checks per second over time.
