@@ -111,6 +111,18 @@ func TestChargesAndRefundsAreNoRequests(t *testing.T) {
 	})
 }
 
+func TestRequestThatWaitsForPauseCountsOnce(t *testing.T) {
+	withSignalNodes(t, pausePolicies, func(t *testing.T, _ *mem.Network, n, _ *Node) {
+		req := policy.Request{Policy: "paced", Key: "ann", MaxWait: time.Millisecond}
+		mustPause(t, n, req, 3*time.Second, 3*time.Second)
+		n.Check(ctx, req)
+		req.MaxWait = time.Minute
+		n.Check(ctx, req)
+		n.Check(ctx, req)
+		wantCounts(t, n, "2/1 paced 2/1")
+	})
+}
+
 func TestGuessesCountOnce(t *testing.T) {
 	const policies = "api_keys: {required: true, invalid: guess}\npolicies: {guess: {key: [ip], limits: {requests: 2/h}}}"
 	withSignalNodes(t, policies, func(t *testing.T, _ *mem.Network, n, _ *Node) {

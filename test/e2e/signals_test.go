@@ -183,6 +183,20 @@ func TestSignals(t *testing.T) {
 	if len(b.errors) > 0 {
 		t.Errorf("the console has %q", b.errors)
 	}
+
+	needsPlan := fmt.Sprint(s.query(t, panelQuery(t, "business", "Where may customers need a larger plan?")))
+	if !strings.Contains(needsPlan, "exports") || strings.Contains(needsPlan, "trial") {
+		t.Errorf("want only enforced limits: %s", needsPlan)
+	}
+	startSwift(t, append(common, "--name", "unscraped", "--data-dir", t.TempDir(), "--join", first.gossip)...)
+	s.await(t, "max_over_time(("+panelQuery(t, "platform", "Are partitions moving?")+")[1m:500ms]) > 50")
+}
+
+// panelQuery returns the first query of a Grafana panel.
+func panelQuery(t *testing.T, dashboard, title string) string {
+	text := monitoringFile(t, "dashboards/"+dashboard+".json")
+	expr := gjson.Get(text, fmt.Sprintf("panels.#(title==%q).targets.0.expr", title)).Str
+	return strings.NewReplacer("$job", "limits", "$policy", ".*").Replace(expr)
 }
 
 func TestWhyNamesOwnerOfRevokedKey(t *testing.T) {
