@@ -32,7 +32,7 @@ type partnerAPI struct {
 	mu       sync.Mutex
 	served   []time.Time
 	paths    map[string]bool
-	refused  int
+	refused  []int // how many calls had been served before each 429 for the rate
 	pausedAt time.Time
 	inPause  []time.Duration // when calls arrived during the pause
 }
@@ -52,7 +52,7 @@ func (p *partnerAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Retry-After", fmt.Sprint(p.pause.Seconds()))
 		w.WriteHeader(http.StatusTooManyRequests)
 	case n >= 20 && time.Since(p.served[n-20]) < time.Second:
-		p.refused++
+		p.refused = append(p.refused, n)
 		w.WriteHeader(http.StatusTooManyRequests)
 	default:
 		p.served = append(p.served, time.Now())
@@ -182,15 +182,15 @@ func TestOutgoingCallsAtFullRate(t *testing.T) {
 	})
 	n := len(p.served)
 	used := float64(n-1) / p.served[n-1].Sub(p.served[0]).Seconds() / 20
-	t.Logf("%d calls at %.1f%% of the rate, and %d got 429", n, 100*used, p.refused)
-	if n != 600 || p.refused > 0 || used < 0.9 {
+	t.Logf("%d calls at %.1f%% of the rate; 429 after these calls: %v", n, 100*used, p.refused)
+	if n != 600 || len(p.refused) > 0 || used < 0.9 {
 		t.Error("want 600 calls at 90% or more, and no 429")
 	}
 
 	p = &partnerAPI{pauseAt: 30, pause: 5 * time.Second}
 	p.receive(t, workers, 5, func() {})
-	t.Logf("calls during the pause: %v; %d got 429 for their rate", p.inPause, p.refused)
-	if len(p.inPause) > 1 || p.refused > 0 || (len(p.inPause) == 1 && p.inPause[0] > 200*time.Millisecond) {
+	t.Logf("calls during the pause: %v; 429 after these calls: %v", p.inPause, p.refused)
+	if len(p.inPause) > 1 || len(p.refused) > 0 || (len(p.inPause) == 1 && p.inPause[0] > 200*time.Millisecond) {
 		t.Error("want at most the one call that was on its way")
 	}
 }
