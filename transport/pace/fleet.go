@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -21,10 +22,14 @@ import (
 const (
 	// The limits are longer than the rate's period by these percentages of at most maxStretched, because
 	// requests take different times to reach the server.
-	windowMargin = 5
-	turnMargin   = 7
+	windowMargin = 7
+	turnMargin   = 8
 	maxStretched = 20 * time.Second
 	turnSuffix   = " (turns)"
+
+	// An admission that takes this percentage longer than its turn's check leaves too little margin, as
+	// when the process has stalled. The request then gets a second one, if it can wait for that.
+	staleMargin = 5
 
 	outagePoll    = 250 * time.Millisecond
 	reportTimeout = 5 * time.Second
@@ -66,6 +71,7 @@ func (o *Options) fleetChecks(ctx context.Context, dest string) (admission, turn
 // waitForRate is waitToSend for Options.Rate.
 func (o *Options) waitForRate(ctx context.Context, g *gate, admission, turn policy.Request, deadline time.Time) error {
 	dest := admission.Key
+	var staleFrom time.Duration
 	for hasTurn := false; ; {
 		if !g.pausedUntil(dest, time.Now()).IsZero() {
 			hasTurn = false
@@ -77,7 +83,9 @@ func (o *Options) waitForRate(ctx context.Context, g *gate, admission, turn poli
 		if !hasTurn {
 			req = within(turn, time.Until(deadline))
 		}
+		asked := time.Now()
 		d, err := o.checkExactly(ctx, req)
+		took := time.Since(asked)
 		wait := d.RetryAfter
 		switch {
 		case err != nil && o.OnError != nil && ctx.Err() == nil:
@@ -88,10 +96,14 @@ func (o *Options) waitForRate(ctx context.Context, g *gate, admission, turn poli
 			}
 			hasTurn = false
 			continue
+		case d.Allowed && hasTurn && took > staleFrom && admission.Limit.Per < time.Until(deadline):
+			staleFrom = math.MaxInt64
+			continue
 		case d.Allowed && hasTurn:
 			return nil
 		case d.Allowed:
 			hasTurn = true
+			staleFrom = took + min(admission.Limit.Per, maxStretched)/100*staleMargin
 		case !hasTurn:
 			d.RetryAfter = max(d.ResetAfter, wait) // when all earlier turns have passed
 		case d.Refusal == policy.Paused:

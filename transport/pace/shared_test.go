@@ -1,11 +1,16 @@
 package pace
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
 	"os"
+	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
 // The wrappers in Node.js and Python are tested with the same cases.
@@ -31,4 +36,28 @@ func TestHeadersOfAllWrappers(t *testing.T) {
 			t.Errorf("%d %v: got %v, %v", c.Status, c.Headers, got, ok)
 		}
 	}
+}
+
+// A stallingLimiter allows everything, and answers late from its second check on.
+type stallingLimiter struct {
+	pauser
+	periods []time.Duration
+}
+
+func (l *stallingLimiter) Check(_ context.Context, req policy.Request) (policy.Decision, error) {
+	time.Sleep(time.Duration(len(l.periods)) * 100 * time.Millisecond)
+	l.periods = append(l.periods, req.Limit.Per)
+	return policy.Decision{Allowed: true}, nil
+}
+
+func TestLateAdmissionIsRepeatedOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := new(stallingLimiter)
+		o := Options{Limiter: l, Policy: "partner", Rate: "100/s"}
+		err := o.waitToSend(t.Context(), new(gate), "key", time.Now().Add(time.Minute))
+		const turn, window = 1080 * time.Millisecond, 1070 * time.Millisecond
+		if err != nil || !slices.Equal(l.periods, []time.Duration{turn, window, window}) {
+			t.Errorf("checked limits with the periods %v, %v", l.periods, err)
+		}
+	})
 }

@@ -7,8 +7,9 @@ import type { CheckOptions } from "./request.js";
 import { UNIT_MS } from "./retry-after.js";
 import { sleep } from "./sleep.js";
 
-const WINDOW_MARGIN = 5;
-const TURN_MARGIN = 7;
+const WINDOW_MARGIN = 7;
+const TURN_MARGIN = 8;
+const STALE_MARGIN = 5;
 const MAX_STRETCHED_MS = 20_000;
 const OUTAGE_POLL_MS = 250;
 
@@ -47,6 +48,11 @@ class Rate {
     return { rate: `${this.#count}/${period}us paced`, burst };
   }
 
+  /** Reports whether an admission that has arrived so late leaves too little margin. */
+  isStale(lateMs: number): boolean {
+    return lateMs > Math.min(this.#periodMs, MAX_STRETCHED_MS) / 100 * STALE_MARGIN;
+  }
+
   #microseconds(margin: number): number {
     return this.#periodMs * 1000 + Math.min(this.#periodMs, MAX_STRETCHED_MS) * 10 * margin;
   }
@@ -65,6 +71,7 @@ export class Turns {
     const left = () => Math.max(deadline - performance.now(), 0);
     const rate = this.#rate;
     let hasTurn = false;
+    let turnTookMs = Infinity;
     let inOutage = false; // then it only looks, because what a fallback admits is charged later
     for (;;) {
       const pausedMs = (this.#unshared.get(key) ?? 0) - performance.now();
@@ -78,7 +85,9 @@ export class Turns {
       const turn = rate && !hasTurn ? { key: `${key} (turns)`, limit: rate.pacer(left()) } : undefined;
       const call = turn ?? { key, limit: rate?.window() };
       const maxWaitMs = rate ? undefined : left();
+      const askedAt = performance.now();
       const d = await this.client.check(this.policy, { ...call, maxWaitMs, checkOnly: inOutage, signal });
+      const tookMs = performance.now() - askedAt;
       const isOverloaded = d.refusal === "client_overloaded";
       if (isOverloaded || (d.degraded && d.refusal !== "paused" && (rate || !d.node))) {
         if (this.failOpen && !isOverloaded) {
@@ -91,12 +100,15 @@ export class Turns {
       } else if (inOutage) {
         inOutage = false;
         hasTurn = false;
+      } else if (d.allowed && hasTurn && rate?.isStale(tookMs - turnTookMs) && d.windowMs < left()) {
+        turnTookMs = Infinity; // so the second admission stands
       } else if (d.allowed) {
         await this.#awaitTurn(call, d.waitMs, turn ? Infinity : left(), signal);
         if (!turn) {
           return;
         }
         hasTurn = true;
+        turnTookMs = tookMs;
       } else {
         const waitMs = turn && d.retryAfterMs ? Math.max(Math.ceil(d.resetAfterMs), d.retryAfterMs) : d.retryAfterMs;
         if (waitMs === undefined || waitMs > left()) {

@@ -13,7 +13,7 @@ from test_daemon import url as url
 from drossel import AsyncDrossel, Drossel, DrosselError
 from drossel._retry_after import requested_pause
 from drossel.httpx import AsyncPacedTransport, LimitedError, PacedTransport
-from drossel.testing import FakeDrossel
+from drossel.testing import fake
 
 API = "https://api.test/orders"
 
@@ -112,16 +112,24 @@ def test_cancelled_call_returns_its_turn(url):
     assert len(provider.bodies) == 1
 
 
-def test_outage():
-    fake, provider = FakeDrossel(), Provider()
-    fake.fail()
-    with pytest.raises(DrosselError, match="not sent"):
-        paced(fake, provider, "inline", rate="1/s", max_wait=0.3).get(API)
-    assert not provider.bodies
-    assert paced(fake, provider, "inline", rate="1/s", fail_open=True).get(API).is_success
+def test_outage(drossel):
+    provider = Provider()
+    with fake(drossel) as double:
+        double.fail()
+        with pytest.raises(DrosselError, match="not sent"):
+            paced(drossel, provider, "inline", rate="1/s", max_wait=0.3).get(API)
+        assert not provider.bodies
+        assert paced(drossel, provider, "inline", rate="1/s", fail_open=True).get(API).is_success
+
+
+def test_late_admission_is_repeated_once(drossel, monkeypatch):
+    with fake(drossel) as double:
+        monkeypatch.setattr("time.monotonic", lambda: max(len(double.calls) - 1, 0) / 10)
+        paced(drossel, Provider(), "inline", rate="1/s", key="k").get(API)
+    assert [call.key for call in double.calls] == ["k (turns)", "k", "k"]
 
 
 @pytest.mark.parametrize("options", [{"rate": "fast"}, {"rate": 2}, {"max_attempts": 0}, {"max_wait": -1}, {"x": 1}])
-def test_wrong_options(options):
+def test_wrong_options(drossel, options):
     with pytest.raises((TypeError, ValueError), match="drossel: "):
-        PacedTransport(FakeDrossel(), "inline", **options)
+        PacedTransport(drossel, "inline", **options)

@@ -95,6 +95,13 @@ test("sends nothing during an outage, unless it fails open", async (t) => {
   assert.ok((await waiting).ok);
 });
 
+test("repeats an admission that arrives late, once", async (t) => {
+  const client = new FakeDrossel();
+  t.mock.method(performance, "now", () => Math.max(client.calls.length - 1, 0) * 100);
+  await wrap(t, {}, { client })[0](url);
+  assert.deepEqual(client.calls.map(({ rate }) => rate), ["100/1080000us paced", "100/1070000us sliding", "100/1070000us sliding"]);
+});
+
 test("refuses wrong options", () => {
   for (const options of [{ rate: "fast" }, { rate: 20 }, { rate: "0/s" }, { maxAttempts: 0 }, { maxWaitMs: -1 }, { limit: 1 }]) {
     assert.throws(() => pacedFetch(drossel, "inline", options), TypeError);

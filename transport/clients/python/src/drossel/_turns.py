@@ -4,6 +4,7 @@ A rate is enforced by two inline limits: a pacer hands out turns, and a sliding 
 when its turn has come. Go's package pace explains them, and must derive the same keys and limits.
 """
 
+import math
 import random
 import re
 import time
@@ -13,8 +14,9 @@ from ._errors import DrosselError
 from ._request import CheckOptions, InlineLimit, Json, encode
 from ._retry_after import UNIT_MS
 
-_WINDOW_MARGIN = 5
-_TURN_MARGIN = 7
+_WINDOW_MARGIN = 7
+_TURN_MARGIN = 8
+_STALE_MARGIN = 5
 _MAX_STRETCHED_MS = 20_000
 _OUTAGE_POLL = 0.25
 
@@ -40,6 +42,8 @@ class _Rate:
         self._count = int(found[1])
         self._period_ms = int(found[2] or 1) * UNIT_MS[found[3]]
         self.window: InlineLimit = {"rate": f"{self._count}/{self._microseconds(_WINDOW_MARGIN)}us sliding"}
+        # An admission that arrives this many seconds late leaves too little margin.
+        self.stale_after = min(self._period_ms, _MAX_STRETCHED_MS) / 1000 * _STALE_MARGIN / 100
 
     def pacer(self, left: float) -> InlineLimit:
         """Returns a limit that gives a turn only if it comes in time."""
@@ -67,6 +71,7 @@ class Turns:
         rate = self._rate
         sleep = self._core.runtime.sleep
         has_turn = False
+        turn_took = math.inf
         in_outage = False  # then it only looks, because what a fallback admits is charged later
         while True:
             while (paused := self._unshared.get(key, 0) - time.monotonic()) > 0:
@@ -77,7 +82,9 @@ class Turns:
             turn: Json = {"key": f"{key} (turns)", "limit": rate.pacer(left())} if rate and not has_turn else {}
             call = turn or self._admission(key)
             options = {**call, "max_wait": None if rate else left(), "check_only": in_outage or None}
+            asked_at = time.monotonic()
             d = await self._core.check(encode(self._policy, options, CheckOptions))
+            took = time.monotonic() - asked_at
             is_overloaded = d.refusal == "client_overloaded"
             if is_overloaded or (d.degraded and d.refusal != "paused" and (rate or not d.node)):
                 if self._fail_open and not is_overloaded:
@@ -89,11 +96,14 @@ class Turns:
             elif in_outage:
                 in_outage = False
                 has_turn = False
+            elif d.allowed and has_turn and rate and took - turn_took > rate.stale_after and d.window < left():
+                turn_took = math.inf  # so the second admission stands
             elif d.allowed:
                 await self._await_turn(call, d.wait, is_late=not turn and d.wait > left())
                 if not turn:
                     return
                 has_turn = True
+                turn_took = took
             else:
                 wait = max(d.reset_after, d.retry_after) if turn and d.retry_after else d.retry_after
                 if wait is None or wait > left():

@@ -4,7 +4,7 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import TypedDict, Unpack
 
-import anyio
+import anyio.lowlevel
 import httpx
 
 from ._async import AsyncDrossel
@@ -124,7 +124,7 @@ class AsyncPacedTransport(httpx.AsyncBaseTransport):
         self._transport = transport or httpx.AsyncHTTPTransport()
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
-        await anyio.sleep(0)  # loads its backend now, which would delay the first call after its admission
+        await anyio.lowlevel.checkpoint()  # loads its backend, which would delay the first call after its admission
         return await self._sender.send(request, self._transport.handle_async_request, httpx.Response.aclose)
 
     async def aclose(self) -> None:
