@@ -210,6 +210,7 @@ func TestErrorsByKey(t *testing.T) {
 			b.Settle(policy.WithFailure(ctx), res.ID, nil)
 		}
 		a.Check(ctx, policy.Request{Policy: "api"})
+		a.Check(ctx, policy.Request{Policy: "api", Attributes: attributes{"route": "/"}}) // a middleware's first try
 		b.Check(ctx, policy.Request{Policy: "api", Key: "ann", Cost: -1})
 		network.Cut(a.cl.Name, b.cl.Name)
 		a.Check(ctx, ann)

@@ -211,6 +211,38 @@ func TestWhyNamesOwnerOfRevokedKey(t *testing.T) {
 	run(t, "why", denial, "--addr", d.http).wants(t, 0, "of bolt had been revoked at")
 }
 
+func TestTopNamesKeyOfFailedModelCalls(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
+	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusInternalServerError)
+	}))
+	t.Cleanup(provider.Close)
+	policies := file(t, "limits.yaml",
+		"{version: 1, api_keys: {required: true}, policies: {chat: {key: [tenant], limits: {output_tokens: 1M/h}}}}")
+	d := startSwift(t, "--data-dir", t.TempDir(), "--policy", policies, "--llm-proxy", "127.0.0.1:0",
+		"--llm-upstream", "ai="+provider.URL, "--llm-credential-file", "ai="+file(t, "key", "sk-provider-key"))
+	key := strings.TrimSpace(run(t, "api-key", "new", "--tenant", "acme", "--addr", d.http).stdout)
+	req, _ := http.NewRequestWithContext(t.Context(), "POST", "http://"+d.llm+"/ai/v1/chat/completions",
+		strings.NewReader(`{"model":"m","messages":[{"role":"user","content":"hi"}]}`))
+	req.Header.Set("Authorization", "Bearer "+key)
+	req.Header.Set("Content-Type", "application/json")
+	req.Close = true
+	res, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	res.Body.Close()
+	var row gjson.Result
+	waitEvery(t, 300*time.Millisecond, "the failed call", func() bool {
+		row = gjson.Get(run(t, "top", "--json", "--addr", d.http).stdout, "failing_keys.0")
+		return row.Get("failed_calls").Int() == 1
+	})
+	if row.Get("key").Str != "acme" || row.Get("errors").Exists() {
+		t.Errorf("got %s, want acme without errors", row)
+	}
+}
+
 func showsSignals(b *browser, page string) {
 	b.open(page)
 	b.shows("would deny annabel", quotedTenant, "Top keys by errors", "buggy", "1 customer of chat is far above")

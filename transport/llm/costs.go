@@ -54,7 +54,7 @@ func (c *call) reserveInAcceptedUnits(
 	}
 	in, out := c.opt.inputUnit(), c.opt.outputUnit()
 	for _, units = range [][]string{{in, out}, {in}, {out}, nil} {
-		if isAccepted(units) {
+		if c.mayAccept(units) && isAccepted(units) {
 			break
 		}
 	}
@@ -62,6 +62,15 @@ func (c *call) reserveInAcceptedUnits(
 		c.meter.statedUnits.CompareAndSwap(remembered, new(units))
 	}
 	return r, units, err
+}
+
+// mayAccept reports whether the units are worth a trial. A node lists a rejected trial among the errors
+// of the customer's key.
+func (c *call) mayAccept(units []string) bool {
+	source, ok := c.lim.(interface{ Policies() *policy.Set })
+	return !ok || !slices.ContainsFunc(units, func(unit string) bool {
+		return source.Policies().CheckUsed(map[string]int64{unit: 0}) != nil
+	})
 }
 
 // maxUnseen bounds the Limiter's estimate of the tokens that a request does not show.

@@ -1,6 +1,7 @@
 package record
 
 import (
+	"errors"
 	"math/rand/v2"
 	"strings"
 	"time"
@@ -38,12 +39,12 @@ func (ks *Keys) Error(req *policy.Request) {
 		id := ks.cl.BucketID([]byte(policyName + "\x00" + name)) // the request may have no bucket
 		ks.Errors.Add(ks.cl.Elapsed(), id, policyName, func() string { return name })
 	}
-	set := ks.rules.Load()
-	var matching []*rules.Rule
 	if req.Limit != nil {
 		add("", nameOf(nil, req))
 		return
 	}
+	set := ks.rules.Load()
+	var matching []*rules.Rule
 	if req.Policy == "" {
 		matching, _ = set.Match(nil, nil, req, nil) // that may be the error
 	} else if r, err := set.Rule(req.Policy); err == nil {
@@ -53,10 +54,13 @@ func (ks *Keys) Error(req *policy.Request) {
 		add("", noKey)
 	}
 	for _, r := range matching {
-		if _, err := r.Policy.AppendKey(nil, req); err != nil {
-			add(r.Policy.Name, noKey)
-		} else {
+		switch _, err := r.Policy.AppendKey(nil, req); {
+		case err == nil:
 			add(r.Policy.Name, nameOf(r.Policy, req))
+		case req.Policy != "" && req.Attributes != nil && errors.Is(err, policy.ErrMissingKey):
+			// A remote middleware tries its attributes first, and then the client's address.
+		default:
+			add(r.Policy.Name, noKey)
 		}
 	}
 }
