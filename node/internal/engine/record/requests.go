@@ -38,7 +38,9 @@ type labels struct {
 type labelCounters struct {
 	byRoute, byTier labels
 	routes          policy.RouteLabels
-	chargesLater    *rules.Set // nil unless a policy has cost.after
+	set             *rules.Set
+	chargesLater    []string // the policies with cost.after
+	isPlain         bool     // there are neither those nor labels
 }
 
 // SetRules sets the labels. Those that remain keep their counts. Calls must not overlap.
@@ -48,9 +50,11 @@ func (r *Requests) SetRules(set *rules.Set) {
 	c.byRoute = old.byRoute.with(c.routes.Patterns)
 	for _, name := range set.Policies.Names() {
 		if p, err := set.Policies.Policy(name); err == nil && p.CostAfter {
-			c.chargesLater = set
+			c.chargesLater = append(c.chargesLater, name)
 		}
 	}
+	c.set = set
+	c.isPlain = c.chargesLater == nil && c.byRoute.counters == nil && c.byTier.counters == nil
 	r.current.Store(c)
 }
 
@@ -74,15 +78,17 @@ func (l *labels) with(names []string) labels {
 	return labels{names, counters}
 }
 
-// IsNew reports whether a check asks for a verdict. A refund, or a cost that is charged afterwards,
+// isNew reports whether a check has asked for a verdict. A refund, or a cost that is charged afterwards,
 // belongs to a request that was counted before.
-func (r *Requests) IsNew(req *policy.Request) bool {
-	if req.Refund || req.Phase == policy.Completion {
+func (c *labelCounters) isNew(req *policy.Request, d *policy.Decision) bool {
+	if declaresEnd(req) {
 		return false
 	}
-	set := r.current.Load().chargesLater
-	return set == nil || !set.OnlyCharges(req)
+	mayBeCharge := c.chargesLater != nil && (d.Policy == "" || slices.Contains(c.chargesLater, d.Policy))
+	return !mayBeCharge || !c.set.OnlyCharges(req)
 }
+
+func declaresEnd(req *policy.Request) bool { return req.Refund || req.Phase == policy.Completion }
 
 // Add counts one request.
 func (r *Requests) Add(req *policy.Request, allowed bool) {
@@ -115,7 +121,7 @@ func (r *Requests) AddGroup(reqs []policy.Request, results []policy.Result) {
 	var count, denied uint64
 	for i := range reqs {
 		req := &reqs[i]
-		if !r.IsNew(req) {
+		if !c.isNew(req, &results[i].Decision) {
 			continue
 		}
 		count = 1
