@@ -17,7 +17,7 @@ func resetCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "reset POLICY [KEY...]",
 		Short: "Clear the usage of a key, to unblock a customer",
-		Long: `Clears the usage of a key and any ban, on all nodes and in Redis. Give one KEY argument
+		Long: `Clears the usage of a key and any ban or pause, on all nodes and in Redis. Give one KEY argument
 for each key attribute, or name the key with --attr. Overrides, running requests, the
 audit log, credits and the bill stay, as does the key's usage under other policies.
 

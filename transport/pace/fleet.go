@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -27,8 +26,8 @@ const (
 	maxStretched = 20 * time.Second
 	turnSuffix   = " (turns)"
 
-	// An admission that takes this percentage longer than its turn's check leaves too little margin, as
-	// when the process has stalled. The request then gets a second one, if it can wait for that.
+	// A request that is this percentage late, as after a stall of its process, takes one more turn if it
+	// can. Otherwise all that were due meanwhile would be sent in a burst, and without a margin.
 	staleMargin = 5
 
 	outagePoll    = 250 * time.Millisecond
@@ -71,7 +70,13 @@ func (o *Options) fleetChecks(ctx context.Context, dest string) (admission, turn
 // waitForRate is waitToSend for Options.Rate.
 func (o *Options) waitForRate(ctx context.Context, g *gate, admission, turn policy.Request, deadline time.Time) error {
 	dest := admission.Key
-	var staleFrom time.Duration
+	margin := min(admission.Limit.Per, maxStretched) / 100 * staleMargin
+	var due time.Time
+	var roundTrip time.Duration
+	missed := false // it has given up a turn
+	isLate := func(after time.Duration) bool {
+		return !missed && time.Since(due) > after && admission.Limit.Per < time.Until(deadline)
+	}
 	for hasTurn := false; ; {
 		if !g.pausedUntil(dest, time.Now()).IsZero() {
 			hasTurn = false
@@ -79,13 +84,16 @@ func (o *Options) waitForRate(ctx context.Context, g *gate, admission, turn poli
 		if err := awaitResume(ctx, g, dest, deadline); err != nil {
 			return err
 		}
+		if hasTurn && isLate(margin) {
+			missed = true
+			hasTurn = false
+		}
 		req := admission
 		if !hasTurn {
 			req = within(turn, time.Until(deadline))
 		}
 		asked := time.Now()
 		d, err := o.checkExactly(ctx, req)
-		took := time.Since(asked)
 		wait := d.RetryAfter
 		switch {
 		case err != nil && o.OnError != nil && ctx.Err() == nil:
@@ -96,14 +104,19 @@ func (o *Options) waitForRate(ctx context.Context, g *gate, admission, turn poli
 			}
 			hasTurn = false
 			continue
-		case d.Allowed && hasTurn && took > staleFrom && admission.Limit.Per < time.Until(deadline):
-			staleFrom = math.MaxInt64
+		case d.Allowed && hasTurn && isLate(margin+roundTrip):
+			missed = true
+			hasTurn = false
 			continue
 		case d.Allowed && hasTurn:
 			return nil
 		case d.Allowed:
 			hasTurn = true
-			staleFrom = took + min(admission.Limit.Per, maxStretched)/100*staleMargin
+			roundTrip = time.Since(asked)
+			due = time.Now().Add(wait)
+		case missed && !hasTurn: // the window alone keeps the rate
+			hasTurn = true
+			continue
 		case !hasTurn:
 			d.RetryAfter = max(d.ResetAfter, wait) // when all earlier turns have passed
 		case d.Refusal == policy.Paused:

@@ -56,7 +56,7 @@ func TestLateAdmissionIsRepeatedOnce(t *testing.T) {
 		o := Options{Limiter: l, Policy: "partner", Rate: "100/s"}
 		err := o.waitToSend(t.Context(), new(gate), "key", time.Now().Add(time.Minute))
 		const turn, window = 1080 * time.Millisecond, 1070 * time.Millisecond
-		if err != nil || !slices.Equal(l.periods, []time.Duration{turn, window, window}) {
+		if err != nil || !slices.Equal(l.periods, []time.Duration{turn, window, turn, window}) {
 			t.Errorf("checked limits with the periods %v, %v", l.periods, err)
 		}
 	})

@@ -574,7 +574,7 @@ operations:
     tag: Customers
     summary: Reset a key
     description: >-
-      Clears the usage of a key and any ban, on all nodes. Overrides and the bill stay. An access token with the role
+      Clears the usage of a key and any ban or pause, on all nodes. Overrides and the bill stay. An access token with the role
       `check` may call it for its policies if it was created with `reset`.
     parameters: [*reason]
     body: ResetRequest

@@ -48,9 +48,9 @@ class Rate {
     return { rate: `${this.#count}/${period}us paced`, burst };
   }
 
-  /** Reports whether an admission that has arrived so late leaves too little margin. */
-  isStale(lateMs: number): boolean {
-    return lateMs > Math.min(this.#periodMs, MAX_STRETCHED_MS) / 100 * STALE_MARGIN;
+  /** Reports whether a call that is so late should take another turn. */
+  isStale(lateMs: number, leftMs: number): boolean {
+    return leftMs > this.#periodMs && lateMs > Math.min(this.#periodMs, MAX_STRETCHED_MS) / 100 * STALE_MARGIN;
   }
 
   #microseconds(margin: number): number {
@@ -71,7 +71,10 @@ export class Turns {
     const left = () => Math.max(deadline - performance.now(), 0);
     const rate = this.#rate;
     let hasTurn = false;
-    let turnTookMs = Infinity;
+    let dueAt = 0;
+    let roundTripMs = 0;
+    let missed = false; // it has given up a turn
+    const isLate = (graceMs: number) => hasTurn && !missed && rate?.isStale(performance.now() - dueAt - graceMs, left());
     let inOutage = false; // then it only looks, because what a fallback admits is charged later
     for (;;) {
       const pausedMs = (this.#unshared.get(key) ?? 0) - performance.now();
@@ -82,12 +85,15 @@ export class Turns {
         hasTurn = false;
         continue;
       }
+      if (isLate(0)) {
+        missed = true;
+        hasTurn = false;
+      }
       const turn = rate && !hasTurn ? { key: `${key} (turns)`, limit: rate.pacer(left()) } : undefined;
       const call = turn ?? { key, limit: rate?.window() };
       const maxWaitMs = rate ? undefined : left();
       const askedAt = performance.now();
       const d = await this.client.check(this.policy, { ...call, maxWaitMs, checkOnly: inOutage, signal });
-      const tookMs = performance.now() - askedAt;
       const isOverloaded = d.refusal === "client_overloaded";
       if (isOverloaded || (d.degraded && d.refusal !== "paused" && (rate || !d.node))) {
         if (this.failOpen && !isOverloaded) {
@@ -100,15 +106,19 @@ export class Turns {
       } else if (inOutage) {
         inOutage = false;
         hasTurn = false;
-      } else if (d.allowed && hasTurn && rate?.isStale(tookMs - turnTookMs) && d.windowMs < left()) {
-        turnTookMs = Infinity; // so the second admission stands
+      } else if (d.allowed && isLate(roundTripMs)) {
+        missed = true;
+        hasTurn = false;
       } else if (d.allowed) {
+        roundTripMs = performance.now() - askedAt;
+        dueAt = performance.now() + d.waitMs;
         await this.#awaitTurn(call, d.waitMs, turn ? Infinity : left(), signal);
         if (!turn) {
           return;
         }
         hasTurn = true;
-        turnTookMs = tookMs;
+      } else if (turn && missed) {
+        hasTurn = true; // the window alone keeps the rate
       } else {
         const waitMs = turn && d.retryAfterMs ? Math.max(Math.ceil(d.resetAfterMs), d.retryAfterMs) : d.retryAfterMs;
         if (waitMs === undefined || waitMs > left()) {

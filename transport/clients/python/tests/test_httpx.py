@@ -126,7 +126,7 @@ def test_late_admission_is_repeated_once(drossel, monkeypatch):
     with fake(drossel) as double:
         monkeypatch.setattr("time.monotonic", lambda: max(len(double.calls) - 1, 0) / 10)
         paced(drossel, Provider(), "inline", rate="1/s", key="k").get(API)
-    assert [call.key for call in double.calls] == ["k (turns)", "k", "k"]
+    assert [call.key for call in double.calls] == ["k (turns)", "k"] * 2
 
 
 @pytest.mark.parametrize("options", [{"rate": "fast"}, {"rate": 2}, {"max_attempts": 0}, {"max_wait": -1}, {"x": 1}])

@@ -99,7 +99,8 @@ test("repeats an admission that arrives late, once", async (t) => {
   const client = new FakeDrossel();
   t.mock.method(performance, "now", () => Math.max(client.calls.length - 1, 0) * 100);
   await wrap(t, {}, { client })[0](url);
-  assert.deepEqual(client.calls.map(({ rate }) => rate), ["100/1080000us paced", "100/1070000us sliding", "100/1070000us sliding"]);
+  const both = ["100/1080000us paced", "100/1070000us sliding"];
+  assert.deepEqual(client.calls.map(({ rate }) => rate), [...both, ...both]);
 });
 
 test("refuses wrong options", () => {

@@ -4,7 +4,6 @@ A rate is enforced by two inline limits: a pacer hands out turns, and a sliding 
 when its turn has come. Go's package pace explains them, and must derive the same keys and limits.
 """
 
-import math
 import random
 import re
 import time
@@ -42,8 +41,11 @@ class _Rate:
         self._count = int(found[1])
         self._period_ms = int(found[2] or 1) * UNIT_MS[found[3]]
         self.window: InlineLimit = {"rate": f"{self._count}/{self._microseconds(_WINDOW_MARGIN)}us sliding"}
-        # An admission that arrives this many seconds late leaves too little margin.
-        self.stale_after = min(self._period_ms, _MAX_STRETCHED_MS) / 1000 * _STALE_MARGIN / 100
+
+    def is_stale(self, late: float, left: float) -> bool:
+        """Reports whether a call that is so late should take another turn."""
+        margin_ms = min(self._period_ms, _MAX_STRETCHED_MS) / 100 * _STALE_MARGIN
+        return left * 1000 > self._period_ms and late * 1000 > margin_ms
 
     def pacer(self, left: float) -> InlineLimit:
         """Returns a limit that gives a turn only if it comes in time."""
@@ -68,10 +70,15 @@ class Turns:
         def left() -> float:
             return max(deadline - time.monotonic(), 0)
 
+        def is_late(grace: float) -> bool:
+            return bool(rate and has_turn and not missed and rate.is_stale(time.monotonic() - due_at - grace, left()))
+
         rate = self._rate
         sleep = self._core.runtime.sleep
         has_turn = False
-        turn_took = math.inf
+        due_at = 0.0
+        round_trip = 0.0
+        missed = False  # it has given up a turn
         in_outage = False  # then it only looks, because what a fallback admits is charged later
         while True:
             while (paused := self._unshared.get(key, 0) - time.monotonic()) > 0:
@@ -79,12 +86,14 @@ class Turns:
                     raise LimitedError(paused)
                 await sleep(paused)
                 has_turn = False
+            if is_late(0):
+                missed = True
+                has_turn = False
             turn: Json = {"key": f"{key} (turns)", "limit": rate.pacer(left())} if rate and not has_turn else {}
             call = turn or self._admission(key)
             options = {**call, "max_wait": None if rate else left(), "check_only": in_outage or None}
             asked_at = time.monotonic()
             d = await self._core.check(encode(self._policy, options, CheckOptions))
-            took = time.monotonic() - asked_at
             is_overloaded = d.refusal == "client_overloaded"
             if is_overloaded or (d.degraded and d.refusal != "paused" and (rate or not d.node)):
                 if self._fail_open and not is_overloaded:
@@ -96,14 +105,18 @@ class Turns:
             elif in_outage:
                 in_outage = False
                 has_turn = False
-            elif d.allowed and has_turn and rate and took - turn_took > rate.stale_after and d.window < left():
-                turn_took = math.inf  # so the second admission stands
+            elif d.allowed and is_late(round_trip):
+                missed = True
+                has_turn = False
             elif d.allowed:
+                round_trip = time.monotonic() - asked_at
+                due_at = time.monotonic() + d.wait
                 await self._await_turn(call, d.wait, is_late=not turn and d.wait > left())
                 if not turn:
                     return
                 has_turn = True
-                turn_took = took
+            elif turn and missed:
+                has_turn = True  # the window alone keeps the rate
             else:
                 wait = max(d.reset_after, d.retry_after) if turn and d.retry_after else d.retry_after
                 if wait is None or wait > left():
