@@ -82,6 +82,13 @@ func TestRandomPauses(t *testing.T) {
 	}
 }
 
+func TestOnlyExpiredReservationsWaitForAPause(t *testing.T) {
+	replay(t, on(onSingle, with(userPolicy(tokenRate("a", "10/s")), pausable),
+		reserve{Label: 1, User: "ann", Tokens: 1, Life: 10 * time.Second},
+		reserve{Label: 2, User: "ann", Tokens: 1, Life: 10 * time.Second},
+		pauseKey{User: "ann", For: time.Minute}, begin{Of: 1}, extend{Of: 1, Tokens: 3}, pass{11 * time.Second}, begin{Of: 2}))
+}
+
 func TestPauseSurvivesMovesAndRestarts(t *testing.T) {
 	c, paused := with(userPolicy(tokenRate("a", "10/s")), pausable), pauseKey{User: "ann", For: 5 * time.Second}
 	replay(t, on(onCluster, c, paused, join{}, tokens(1), leave{0}, tokens(1), leave{1}, tokens(1), restart{}, tokens(1),

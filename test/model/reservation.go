@@ -118,10 +118,15 @@ func (m *Model) hold(r *Reservation, parts []Request, requests, tokens int64, be
 	if r.ends.IsZero() { // it is new
 		decide = func(valid bool, demands []demand) Answer { return m.admit(valid, demands, true) }
 	}
-	if a := decide(true, demands); !a.Allowed {
+	a := decide(true, demands)
+	hasExpired := !r.ends.IsZero() && !r.begun && !m.now.Before(r.ends)
+	if hasExpired {
+		m.holdBack(&a)
+	}
+	if !a.Allowed {
 		return a
 	}
-	if r.ends.IsZero() {
+	if r.ends.IsZero() || hasExpired {
 		m.takeTurns(demands)
 	}
 	for _, d := range demands {
