@@ -224,7 +224,7 @@ func unpack(t *testing.T, archive, folder string) {
 	}
 	defer f.Close()
 	var in io.Reader = f
-	if strings.HasSuffix(archive, ".gz") {
+	if strings.HasSuffix(archive, "gz") { // .tar.gz or .tgz
 		if in, err = gzip.NewReader(f); err != nil {
 			t.Fatal(err)
 		}

@@ -89,7 +89,7 @@ func samplesBusyKeys(c *slowCluster) {
 		var denied struct{ Denial string }
 		c.post(0, "/v1/check", from("/poster", 1, 50_000), &denied)
 		why := c.run(0, "why "+denied.Denial).stdout
-		return strings.Contains(why, "two:print") && strings.Contains(why, "/labels")
+		return strings.Contains(why, "the print limit of two") && strings.Contains(why, "/labels")
 	})
 }
 

@@ -30,7 +30,7 @@ func TestQuickStarts(t *testing.T) {
 		prints   []string // output that the page describes but does not show
 	}{
 		{page: "go.md", prints: []string{"hello"}},
-		{page: "llm-proxy.md", prints: []string{"output_tokens", " 60 ", "chat:requests"}},
+		{page: "llm-proxy.md", prints: []string{"output_tokens", " 60 ", "the requests limit of chat"}},
 		{page: "gateway.md", programs: []string{"caddy"}, prints: []string{"hello", "3 of 3"}},
 		{page: "redis.md", programs: []string{"redis-server", "redis-cli"}, setup: usedRedis, prints: []string{"INCR"}},
 	} {
