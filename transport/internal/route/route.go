@@ -39,11 +39,15 @@ func Set(attributes map[string]string, target, pattern string) {
 		return
 	}
 	sent := pathOf(target)
-	// Many routers do not resolve dot segments, and take /admin/../health for a page below /admin.
-	hasDots := sent != path && (strings.Contains(sent, "/.") || strings.Contains(strings.ToLower(sent), "/%2e"))
-	if route != path || hasDots {
+	if route != path || (sent != path && mayLoseSegment(sent)) {
 		attributes[Path] = sent
 	}
+}
+
+// mayLoseSegment reports whether cleaning may remove a segment that many routers keep. They take
+// /admin/../health for a page below /admin, and /users/;a for the user ";a".
+func mayLoseSegment(path string) bool {
+	return strings.Contains(path, "/.") || strings.Contains(path, "/;") || strings.Contains(strings.ToLower(path), "/%2e")
 }
 
 // pathOf returns a request target without its origin and query.
