@@ -181,9 +181,9 @@ func decodeAPIKey(raw json.RawMessage, allowExpiryAlone bool) (k policy.APIKey, 
 
 // pageQuery parses the query of a list that has the given filters.
 func pageQuery(r *http.Request, filters ...string) (q policy.KeyQuery, err error) {
-	query, err := url.ParseQuery(r.URL.RawQuery)
-	if err != nil { // ignoring a filter would list the keys of other customers
-		return q, fmt.Errorf("%w: malformed query: percent-encode its values", policy.ErrInvalid)
+	query, err := filtersOf(r)
+	if err != nil {
+		return q, err
 	}
 	for name, values := range query {
 		if name != "after" && name != "most" && !slices.Contains(filters, name) {
@@ -215,6 +215,16 @@ func pageQuery(r *http.Request, filters ...string) (q policy.KeyQuery, err error
 		}
 	}
 	return q, nil
+}
+
+// filtersOf parses a request's query. URL.Query would drop a malformed filter, and so select the data of
+// other customers.
+func filtersOf(r *http.Request) (url.Values, error) {
+	query, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		return nil, fmt.Errorf("%w: malformed query: percent-encode its values", policy.ErrInvalid)
+	}
+	return query, nil
 }
 
 // emptyFilterError is for an identifier that is empty, and would otherwise select everything.

@@ -102,7 +102,11 @@ func (s overrideCache) listed(k *policy.ListedKey) listedKey {
 
 // keyQuery parses the query of GET /v1/limits.
 func keyQuery(r *http.Request) (q policy.KeyQuery, err error) {
-	for name, values := range r.URL.Query() {
+	query, err := filtersOf(r)
+	if err != nil {
+		return q, err
+	}
+	for name, values := range query {
 		value := values[len(values)-1]
 		switch name {
 		case "policy":

@@ -41,6 +41,7 @@ func TestListLimits(t *testing.T) {
 	}{
 		{"GET", "/v1/limits?policy=api&prefix=a%2Fb&after=3.x&most=9", "", 200, `{"keys":[{"policy":"api","parts":[null,"ann"],"limits":{"tier":"gold"},"number":5},` +
 			`{"policy":"api","parts":["\ufffd"],"parts_base64":["/w=="],"limits":{"unlimited":true},"number":6}],"next":"7.x","unnamed":2}`},
+		{"GET", "/v1/limits?policy=api&prefix=50%", "", 400, "malformed query"},
 		{"GET", "/v1/limits?most=x", "", 400, "most is"},
 		{"GET", "/v1/limits?key=x", "", 400, "unknown parameter"},
 		{"DELETE", "/v1/limits", "", 405, "GET, HEAD, POST"},

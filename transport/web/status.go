@@ -112,7 +112,11 @@ func usageQuery(text string) (req policy.Request, ok bool) {
 func (s *server) why(lookup func(ctx context.Context, id policy.DenialID, tenant string) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var id policy.DenialID
-		query := r.URL.Query()
+		query, err := filtersOf(r)
+		if err != nil {
+			s.fail(w, r, err)
+			return
+		}
 		if err := id.UnmarshalText([]byte(cmp.Or(query.Get("id"), "missing"))); err != nil {
 			s.fail(w, r, err)
 			return
