@@ -4,6 +4,7 @@ import type { Drossel } from "./client.js";
 import type { Decision } from "./decision.js";
 import { guard } from "./guard.js";
 import type { LimitOptions } from "./limit-options.js";
+import { patternInHono } from "./route-pattern.js";
 import { incoming, respond } from "./web-response.js";
 
 export interface HonoOptions extends LimitOptions<Context> {
@@ -20,7 +21,7 @@ export function limit(drossel: Drossel, options: HonoOptions = {}): MiddlewareHa
   const { onDeny } = options;
   return async (context, next) => {
     const request = context.req.raw;
-    const verdict = await decide(context, incoming(request));
+    const verdict = await decide(context, { ...incoming(request), pattern: () => patternInHono(context.req) });
     const serve = () => next().then(() => context.res);
     const response = await respond(request, context, verdict, serve, onDeny && ((d) => onDeny(context, d)));
     // Only newResponse keeps the headers that earlier middleware has set with context.header.

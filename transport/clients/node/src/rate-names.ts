@@ -22,8 +22,9 @@ export function rateName(rate: string, scope: string): string {
  */
 export function nextScope(drossel: Drossel, rate: string): string {
   const byRate = creators.get(drossel) ?? new Map<string, string[]>();
-  const stacks = byRate.get(rate) ?? [];
-  creators.set(drossel, byRate.set(rate, stacks));
+  const name = rateName(rate, ""); // "5/min" and "5 / min" have one name, so they need different numbers
+  const stacks = byRate.get(name) ?? [];
+  creators.set(drossel, byRate.set(name, stacks));
   const { stack = "" } = new Error();
   const known = serving.has(drossel) ? stacks.indexOf(stack) : -1;
   const number = known >= 0 ? known + 1 : stacks.push(stack);

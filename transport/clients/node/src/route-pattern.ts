@@ -41,6 +41,18 @@ export function patternOf(request: object): string | undefined {
   return route.path === "/" ? base : base + String(route.path);
 }
 
+/** A request of Hono. Its helper `hono/route` has the same routes, but older versions lack it. */
+interface HonoRouted {
+  matchedRoutes: { method: string; path: string }[];
+  routeIndex: number;
+}
+
+/** Returns the pattern in Hono, or undefined in `app.use`, whose pattern covers many routes. */
+export function patternInHono({ matchedRoutes, routeIndex }: HonoRouted): string | undefined {
+  const route = matchedRoutes[routeIndex];
+  return route?.method === "ALL" ? undefined : route?.path;
+}
+
 /** Returns the patterns of the routers that lead to `route` and have matched `base`. */
 function prefixOf(stack: Layer[], route: unknown, base: string): string | undefined {
   for (const layer of stack) {

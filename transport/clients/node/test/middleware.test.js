@@ -9,8 +9,10 @@ import { decisionOf, Drossel } from "drossel";
 import { limit as limitExpress } from "drossel/express";
 import { limit as limitFastify } from "drossel/fastify";
 import { limit } from "drossel/fetch";
+import { limit as limitHono } from "drossel/hono";
 import express from "express";
 import Fastify from "fastify";
+import { Hono } from "hono";
 
 import { apps } from "./apps.js";
 import { failure, mockNode, urlOf } from "./mock.js";
@@ -108,6 +110,26 @@ for (const [framework, start] of Object.entries(apps)) {
     });
   });
 }
+
+test("Hono sends the pattern of a route, with the prefixes of its apps", async (t) => {
+  const node = await mockNode(t, () => byName({ policy: "5" }));
+  const drossel = new Drossel({ urls: node.url, timeoutMs: 30_000 });
+  const limited = (layer) => limitHono(drossel, { attributes: () => ({ layer }) });
+  const repos = new Hono().get("/repos/:id", limited("route"), (c) => c.text("ok"));
+  await new Hono().use("/orgs/*", limited("app")).route("/orgs/:org", repos).request("/orgs/acme/repos/1");
+  assert.deepEqual(node.calls.map((call) => call.attributes.route_pattern), [undefined, "/orgs/:org/repos/:id"]);
+});
+
+test("two spellings of a rate do not share their counts", async (t) => {
+  const node = await mockNode(t, () => byName({ policy: "5" }));
+  const drossel = new Drossel({ urls: node.url, timeoutMs: 30_000 });
+  const app = new Hono();
+  for (const rate of ["5/min", "5 / min"]) {
+    app.use(limitHono(drossel, { rate, key: () => "ann" }));
+  }
+  await app.request("/");
+  assert.deepEqual(node.calls.map((call) => call.policy), ["5/min", "5/min:2"]);
+});
 
 test("a handler can read the decision, and settle it", async (t) => {
   const node = await mockNode(t, byName);
