@@ -97,6 +97,9 @@ func (s *Service) Report(ctx context.Context, in overview.HistoryQuery) (r overv
 
 func (s *Service) rows(ctx context.Context, q totals.Query, d days, c catalog) ([]overview.HistoryRow, error) {
 	sums, err := s.sum(ctx, q, d, c)
+	if q.ByModel {
+		sums = sums.MergeModels()
+	}
 	return rowsOf(sums), err
 }
 
