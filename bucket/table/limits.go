@@ -35,6 +35,10 @@ type Limits struct {
 
 	watched map[uint64]*atomic.Int64 // see Watch
 
+	// byIndex is groups at its full capacity, for checks to read without mu. An element changes only while
+	// no slot refers to it.
+	byIndex atomic.Pointer[[]*Group]
+
 	textsMu sync.Mutex
 	texts   map[string]string
 }
@@ -168,6 +172,8 @@ func (ls *Limits) intern(limits []bucket.Limit, entry uint64, from origin) (*Gro
 		index, ls.free = ls.free[n-1], ls.free[:n-1]
 	} else {
 		ls.groups = append(ls.groups, nil)
+		all := ls.groups[:cap(ls.groups)]
+		ls.byIndex.Store(&all)
 	}
 	g = &Group{limits: make([]bucket.Limit, len(limits)), interner: ls, key: string(key), index: index, entry: entry}
 	g.counted = counts
@@ -223,11 +229,7 @@ func (ls *Limits) Watch(tag uint64) *atomic.Int64 {
 }
 
 // at returns the group with the given index. The caller's slot keeps it alive.
-func (ls *Limits) at(index uint32) *Group {
-	ls.mu.RLock()
-	defer ls.mu.RUnlock()
-	return ls.groups[index]
-}
+func (ls *Limits) at(index uint32) *Group { return (*ls.byIndex.Load())[index] }
 
 // Limits returns the reduced limits. The caller must not modify them.
 func (g *Group) Limits() []bucket.Limit { return g.limits }
