@@ -20,7 +20,8 @@ import (
 )
 
 const (
-	watchInterval = 250 * time.Millisecond
+	// watchInterval is a multiple of the common tick, so that the watch wakes no idle process.
+	watchInterval = 3 * clock.Rest
 	// watchTimeout is short enough that a silent owner does not let the reports of others get older
 	// than UsableFor.
 	watchTimeout = 400 * time.Millisecond
