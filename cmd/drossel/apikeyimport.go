@@ -210,7 +210,8 @@ func (im *apiKeyImport) send(ctx context.Context, batch []importLine, dryRun boo
 // checkAPIKey gives r the error or warning with which a node that has the policies would answer c.
 func checkAPIKey(set *policy.Set, c *apiKeyChange, r *importResult) {
 	if set.APIKeys() == nil {
-		r.Warning = "the policies have no api_keys section, so no API key is verified: add api_keys: {} to them"
+		r.Warning = "the policies have no api_keys section, so no API key is verified: add api_keys: {} to them, " +
+			"unless only the LLM proxy receives keys"
 		return
 	}
 	r.Warning = set.UnknownTier(c.Tier)

@@ -20,7 +20,7 @@ func usageCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "usage POLICY [KEY...]",
 		Short: "Show how much of their limits a customer has used",
-		Long: `Shows the usage, allowance, overage and renewal time of each of a key's limits, without
+		Long: `Shows the usage, amount, overage and renewal time of each of a key's limits, without
 consuming tokens. Give one KEY argument for each key attribute, and use --attr for other
 attributes that select limits, such as the tier. If a relevant tier or billing day is
 missing, a note says what was assumed.
