@@ -98,7 +98,7 @@ func (s *Service) Report(ctx context.Context, in overview.HistoryQuery) (r overv
 func (s *Service) rows(ctx context.Context, q totals.Query, d days, c catalog) ([]overview.HistoryRow, error) {
 	sums, err := s.sum(ctx, q, d, c)
 	if q.ByModel {
-		sums = sums.MergeModels()
+		sums = mergeModels(sums)
 	}
 	return rowsOf(sums), err
 }

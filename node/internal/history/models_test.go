@@ -1,13 +1,15 @@
-package totals
+package history
 
 import (
 	"maps"
 	"testing"
+
+	"github.com/drossel-dev/drossel/node/internal/history/totals"
 )
 
 func TestMergeModels(t *testing.T) {
-	sums := make(Sums)
-	for g, amount := range map[Group]string{
+	sums := make(totals.Sums)
+	for g, amount := range map[totals.Group]string{
 		{Subject: "acme", Model: "Big"}:        "1.5",
 		{Subject: "acme", Model: "BIG"}:        "2",
 		{Subject: "Acme", Model: "BIG"}:        "4",
@@ -18,11 +20,11 @@ func TestMergeModels(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	got := make(map[Group]string)
-	for g, amounts := range sums.MergeModels() {
+	got := make(map[totals.Group]string)
+	for g, amounts := range mergeModels(sums) {
 		got[g] = amounts.Decimals()["tokens"]
 	}
-	want := map[Group]string{
+	want := map[totals.Group]string{
 		{Subject: "acme", Model: "big"}:        "3.5",
 		{Subject: "Acme", Model: "big"}:        "4",
 		{Subject: "acme", Model: "Qwen/Qwen3"}: "8",

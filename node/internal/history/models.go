@@ -1,13 +1,15 @@
-package totals
+package history
 
 import (
 	"math/big"
 	"strings"
+
+	"github.com/drossel-dev/drossel/node/internal/history/totals"
 )
 
-// MergeModels merges the rows of models whose names differ only in case, as limits and prices do. Such a
+// mergeModels merges the rows of models whose names differ only in case, as limits and prices do. Such a
 // model is shown in lower case. One with a single spelling keeps it.
-func (s Sums) MergeModels() Sums {
+func mergeModels(s totals.Sums) totals.Sums {
 	names := make(map[string]string) // by their lower case
 	for g := range s {
 		lower := strings.ToLower(g.Model)
@@ -17,7 +19,7 @@ func (s Sums) MergeModels() Sums {
 			names[lower] = lower
 		}
 	}
-	merged := make(Sums, len(s))
+	merged := make(totals.Sums, len(s))
 	for g, amounts := range s {
 		g.Model = names[strings.ToLower(g.Model)]
 		into := merged.Of(g)
