@@ -62,6 +62,9 @@ func TestClientsAreExact(t *testing.T) {
 				if g.over() > 0 || got < 150 || local < 0.6 {
 					t.Fail()
 				}
+				if name == "the key moves" && local < 0.9 {
+					t.Error("the answers of the stopped node have ended the client's lease")
+				}
 			})
 		})
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -57,6 +58,10 @@ func (c *Client) deliverPiggybackGrants(
 	e *endpoint, checks []*pendingCheck, in *drosselv1.CheckBatchRequest, out *drosselv1.CheckBatchResponse,
 ) {
 	for i, pc := range checks {
+		d, err := resultFromProto(out.GetResults()[in.Leases[i].Turn.Check]) // on error d is zero, and is ignored
+		if errors.Is(err, policy.ErrUnavailable) {
+			continue // a node that is starting or stopping grants nothing, which is no refusal
+		}
 		var g lending.Grant // a node without leases sends no grants, which counts as a refusal
 		if len(out.GetGrants()) == len(checks) {
 			g = grantFromProto(out.GetGrants()[i])
@@ -65,7 +70,6 @@ func (c *Client) deliverPiggybackGrants(
 		e.node = out.GetNode()
 		owner, nextHome := c.endpointNumberLocked(g.Owner), c.pickHomeLocked(g.Owner)
 		c.mu.Unlock()
-		d, _ := resultFromProto(out.GetResults()[in.Leases[i].Turn.Check]) // on error d is zero, and is ignored
 		pc.entry.handlePiggybackGrant(pc, &g, &d, owner, nextHome)
 	}
 }
