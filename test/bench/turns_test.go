@@ -2,6 +2,7 @@ package bench
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 )
@@ -52,7 +53,8 @@ func takeTurns(b *testing.B, turns []turn, pause time.Duration) []rounds {
 	return all
 }
 
-// idleCPU returns the cores that each system uses without requests: the median of three seconds.
+// idleCPU returns the cores that each system uses without requests: the least of three seconds.
+// Deferred work can fill most of them, and would then be deducted from every round.
 func idleCPU(b *testing.B, turns []turn) []float64 {
 	read := func() (seconds []float64) {
 		for _, t := range turns {
@@ -74,7 +76,7 @@ func idleCPU(b *testing.B, turns []turn) []float64 {
 	}
 	cores := make([]float64, len(turns))
 	for i := range cores {
-		cores[i] = median(samples[i])
+		cores[i] = slices.Min(samples[i])
 	}
 	return cores
 }
