@@ -35,8 +35,8 @@ type Limits struct {
 
 	watched map[uint64]*atomic.Int64 // see Watch
 
-	// byIndex is groups at its full capacity, for checks to read without mu. An element changes only while
-	// no slot refers to it.
+	// byIndex shares the backing array of groups, so that checks can read it without mu. That is safe
+	// because an element is written only while no slot refers to it.
 	byIndex atomic.Pointer[[]*Group]
 
 	textsMu sync.Mutex

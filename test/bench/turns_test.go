@@ -53,8 +53,8 @@ func takeTurns(b *testing.B, turns []turn, pause time.Duration) []rounds {
 	return all
 }
 
-// idleCPU returns the cores that each system uses without requests: the least of three seconds.
-// Deferred work can fill most of them, and would then be deducted from every round.
+// idleCPU returns the cores that each system uses without requests: the minimum of three samples.
+// A flush of usage events can span two samples, so the median would overstate the idle cost.
 func idleCPU(b *testing.B, turns []turn) []float64 {
 	read := func() (seconds []float64) {
 		for _, t := range turns {
