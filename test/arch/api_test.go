@@ -20,21 +20,21 @@ const apidiff = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5
 var accepted = map[string]map[string]string{
 	"5ffbfd2": {
 		"./transport.MinVersion: value changed from 8 to 14":  framesChange,
-		"./transport.MaxVersion: value changed from 10 to 15": framesChange,
+		"./transport.MaxVersion: value changed from 10 to 16": framesChange,
 	},
 	"d8053e0": {
 		"./transport.MinVersion: value changed from 10 to 14": framesChange,
-		"./transport.MaxVersion: value changed from 12 to 15": framesChange,
+		"./transport.MaxVersion: value changed from 12 to 16": framesChange,
 	},
 	"4d5d42a": {
 		"./transport.MinVersion: value changed from 10 to 14":    framesChange,
-		"./transport.MaxVersion: value changed from 13 to 15":    framesChange,
-		"./node.LatestClusterVersion: value changed from 1 to 3": versionChange,
+		"./transport.MaxVersion: value changed from 13 to 16":    framesChange,
+		"./node.LatestClusterVersion: value changed from 1 to 4": versionChange,
 	},
 	"80c86c5": {
 		"./transport.MinVersion: value changed from 13 to 14":    framesChange,
-		"./transport.MaxVersion: value changed from 14 to 15":    framesChange,
-		"./node.LatestClusterVersion: value changed from 2 to 3": versionChange,
+		"./transport.MaxVersion: value changed from 14 to 16":    framesChange,
+		"./node.LatestClusterVersion: value changed from 2 to 4": versionChange,
 	},
 }
 
