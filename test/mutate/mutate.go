@@ -33,10 +33,9 @@ type Edit struct{ File, Old, New string }
 // Run builds each mutant from a copy of the source, and checks that its test fails. Files and
 // packages are relative to dir. Only test/run --all runs mutants, and never with the race detector.
 //
-// The subtest "edits" only checks that all edits still apply, which is quick.
+// The subtest "edits" only checks that all edits still apply, which is quick, so every mode runs it.
 func Run(t *testing.T, dir string, mutants []Mutant) {
 	t.Helper()
-	machine.Exhaustive(t)
 	machine.SkipRace(t)
 	root, err := filepath.Abs(dir)
 	if err != nil {
@@ -52,6 +51,7 @@ func Run(t *testing.T, dir string, mutants []Mutant) {
 	running := make(chan struct{}, 2)
 	for _, m := range mutants {
 		t.Run(m.Rule, func(t *testing.T) {
+			machine.Exhaustive(t)
 			t.Parallel()
 			running <- struct{}{}
 			defer func() { <-running }()
