@@ -39,7 +39,8 @@ type seating struct {
 // machineSeat implements seat.Seat.
 type machineSeat struct{ *Machine }
 
-func init() { seat.Of = func(m any) seat.Seat { return machineSeat{m.(*Machine)} } }
+// Seat returns the part of m that deals with guests. Only a node's router needs it.
+func (m *Machine) Seat() seat.Seat { return machineSeat{m} }
 
 func (m machineSeat) Assign(now bucket.Instant, a seat.Assignment) {
 	m.seat.Assignment = a

@@ -52,14 +52,14 @@ func (f *seatedFleet) play(h *host) {
 	default:
 		a = seat.Assignment{Role: seat.Surplus}
 	}
-	seat.Of(h.m).Assign(h.time(), a)
+	h.m.Seat().Assign(h.time(), a)
 	h.flush()
 	if id := pick(f.r, f.living()); !h.m.list.Has(h.id) && id != h.id {
-		since := seat.Of(h.m).Cursor()
+		since := h.m.Seat().Cursor()
 		f.deliver(h, id, func(to *host) {
-			routes := seat.Of(to.m).RoutesSince(to.time(), since)
+			routes := to.m.Seat().RoutesSince(to.time(), since)
 			f.deliver(to, h.id, func(h *host) {
-				seat.Of(h.m).Follow(h.time(), since, routes)
+				h.m.Seat().Follow(h.time(), since, routes)
 				h.flush()
 			})
 		})

@@ -6,9 +6,6 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Of returns the Seat of an *ownership.Machine. Package ownership sets it.
-var Of func(machine any) Seat
-
 // A Seat is the part of an ownership machine that deals with guests. The machine's lock guards it.
 type Seat interface {
 	// Assign sets what this node should become.

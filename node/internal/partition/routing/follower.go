@@ -42,7 +42,7 @@ func (r *Router) serveRoutes(_ transport.Hello, since seat.Cursor) (routes seat.
 	for expired := false; ; {
 		changed := r.cl.Changed()
 		r.partitions.Read(func(now bucket.Instant, m *ownership.Machine) {
-			routes = seat.Of(m).RoutesSince(now, since)
+			routes = m.Seat().RoutesSince(now, since)
 			if m.List().Empty() {
 				err = errNoRoutes
 			}
@@ -93,7 +93,7 @@ func (f *follower) next() (informant string, cursor seat.Cursor) {
 	const unheard, failed = 1 << 62, 1 << 63
 	var best uint64
 	f.partitions.Read(func(now bucket.Instant, m *ownership.Machine) {
-		cursor = seat.Of(m).Cursor()
+		cursor = m.Seat().Cursor()
 		for id, link := range f.cl.Peers.ByID() {
 			rank := xxhash.Sum64String(f.cl.Name+id) >> 2
 			if at, ok := f.failedAt[id]; ok {
@@ -122,7 +122,7 @@ func (f *follower) poll(ctx context.Context, informant string, cursor seat.Curso
 	applied := false
 	if err == nil {
 		f.slack = min(max(minSlack, f.slack*7/8, 2*(f.cl.Elapsed()-began-hold)), maxSlack)
-		f.partitions.Step(func(now bucket.Instant, m *ownership.Machine) { applied = seat.Of(m).Follow(now, cursor, routes) })
+		f.partitions.Step(func(now bucket.Instant, m *ownership.Machine) { applied = m.Seat().Follow(now, cursor, routes) })
 	}
 	if applied && routes.Quorum {
 		delete(f.failedAt, informant)

@@ -70,7 +70,7 @@ func (s *seating) find(ids []string) (nodes []ring.Member) {
 
 // assign sets the role of this node, and returns the other nodes that it needs a connection to.
 func (s *seating) assign(now bucket.Instant, m *ownership.Machine) (peers []ring.Member) {
-	own := seat.Of(m)
+	own := m.Seat()
 	callers := own.Callers(now)
 	hasAuthority := now < m.Authority()
 	if s.seats == 0 || (!s.isCrowded() && (s.fleet == nil || hasAuthority)) {
