@@ -19,9 +19,9 @@ type Request struct {
 	// Key is the key for a policy with exactly one key attribute: any 1 to MaxKeyBytes bytes. Empty
 	// means absent.
 	Key string
-	// Parts holds the values of the policy's key attributes, in order. A part may be empty, but a
-	// limiter rejects a key whose parts all are. The key is taken from Parts if it is not nil, else
-	// from Key if it is not empty, else from Attributes.
+	// Parts holds the values of the policy's key attributes, in order. Unlike an empty Key, an
+	// empty part is a valid value. The key is taken from Parts if it is not nil, else from Key if
+	// it is not empty, else from Attributes.
 	Parts []string
 	// Attributes describes the request, with names such as "user", "ip" and "tenant".
 	Attributes map[string]string

@@ -8,7 +8,7 @@ import (
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
-func TestEmptyKeysSelectNothing(t *testing.T) {
+func TestEmptyKeyIsAKey(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
 	d := startSwift(t, append(patient, "--policy", file(t, "limits.yaml", `version: 1
@@ -17,40 +17,40 @@ policies:
   lenient: {key: [user], limits: [{rate: 5/d}], on_missing: skip}
   pair: {key: [tenant, model], limits: [{rate: 5/d}]}
 `))...)
-	const refusal = "the key is empty"
-	for _, key := range []string{"", "ann"} {
-		for _, c := range []struct {
-			route string
-			body  any
-		}{
-			{"POST check", object{"policy": "api", "key": key}},
-			{"POST check", object{"policy": "api", "key": key, "request_id": "a"}},
-			{"POST check", object{"policy": "api", "key": key, "refund": true}},
-			{"POST check", object{"policy": "lenient", "key": key}},
-			{"POST check", object{"policy": "pair", "parts": []string{key, ""}}},
-			{"POST check", object{"policy": "inline", "key": key, "limit": object{"rate": "1/d"}}},
-			{"POST reserve", object{"policy": "api", "key": key}},
-			{"POST pause", object{"policy": "api", "key": key, "duration": "1s"}},
-			{"POST policies/explain", object{"policy": "api", "key": key}},
-			{"GET usage?policy=api&key=" + key, nil},
-			{"POST reset", object{"policy": "api", "key": key}},
-			{"POST reset", object{"policy": "inline", "key": key, "inline": true}},
-			{"POST keys/forget", object{"policy": "api", "parts": []string{key}}},
-		} {
-			method, path, _ := strings.Cut(c.route, " ")
-			status, text := sendJSON(t, method, "http://"+d.http+"/v1/"+path, "", c.body)
-			isRefused := status == http.StatusBadRequest && strings.Contains(string(text), refusal)
-			if (key == "" && !isRefused) || (key != "" && status != http.StatusOK) {
-				t.Errorf("%s %v: %d %s", c.route, c.body, status, text)
-			}
+	want := func(route string, body any, text string) {
+		t.Helper()
+		method, path, _ := strings.Cut(route, " ")
+		status, got := sendJSON(t, method, "http://"+d.http+"/v1/"+path, "", body)
+		if status != http.StatusOK || !strings.Contains(string(got), text) || strings.Contains(string(got), `"error"`) {
+			t.Errorf("%s %v: %d %s, want %s", route, body, status, got, text)
 		}
 	}
-	// An override that an earlier release has stored must remain removable.
-	for _, limits := range []object{{"unlimited": true}, nil} {
-		body := object{"keys": []object{{"policy": "api", "parts": []string{""}, "limits": limits}}}
-		status, text := sendJSON(t, http.MethodPost, "http://"+d.http+"/v1/limits", "", body)
-		if status != http.StatusOK || strings.Contains(string(text), "error") != (limits != nil) {
-			t.Errorf("the override %v: %d %s", limits, status, text)
-		}
+	for _, key := range []string{"", "ann"} {
+		api := object{"policy": "api", "key": key}
+		want("POST check", api, `"remaining":4`)
+		want("POST check", object{"policy": "api", "key": key, "request_id": "a" + key}, `"remaining":3`)
+		want("POST check", object{"policy": "api", "key": key, "refund": true}, `"remaining":4`)
+		want("POST reserve", api, `"remaining":3`)
+		want("GET usage?policy=api&key="+key, nil, `"used":2`)
+		want("POST policies/explain", api, `"api"`)
+		want("POST reset", api, "")
+		want("POST check", api, `"remaining":4`)
+
+		limits := object{"limits": []object{{"rate": "9/d"}}}
+		want("POST limits", object{"keys": []object{{"policy": "api", "parts": []string{key}, "limits": limits}}}, "")
+		want("POST check", api, `"remaining":7`)
+		want("POST keys/forget", object{"policy": "api", "parts": []string{key}}, "")
+		want("POST check", api, `"remaining":4`)
+		want("POST pause", object{"policy": "api", "key": key, "duration": "1m"}, "")
+		want("POST check", api, `"allowed":false`)
+
+		want("POST check", object{"policy": "lenient", "key": key}, `"remaining":4`)
+		want("POST check", object{"policy": "pair", "parts": []string{key, ""}}, `"remaining":4`)
+
+		inline := object{"policy": "inline", "key": key, "limit": object{"rate": "1/d"}}
+		want("POST check", inline, `"allowed":true`)
+		want("POST check", inline, `"allowed":false`)
+		want("POST reset", object{"policy": "inline", "key": key, "inline": true}, "")
+		want("POST check", inline, `"allowed":true`)
 	}
 }

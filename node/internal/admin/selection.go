@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/node/internal/engine/rules"
 )
 
 // A selection holds the keys that a KeyToForget matches.
@@ -24,9 +23,6 @@ type selection struct {
 
 // selectKeys returns the one key that q names, or the keys in which its attribute has its value.
 func selectKeys(ctx context.Context, o *Overrides, q KeyToForget) (*selection, error) {
-	if err := rules.CheckParts(q.Parts); err != nil {
-		return nil, err
-	}
 	switch byKey := q.Policy != "" && len(q.Parts) > 0; {
 	case byKey == (q.Attribute != "" && q.Value != ""):
 		return nil, fmt.Errorf("%w: want a policy and a key, or an attribute and its value", policy.ErrInvalid)

@@ -217,7 +217,7 @@ type CheckRequest struct {
 	// limit it is only a namespace for keys, and need not exist.
 	Policy string `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
 	// The key, as arbitrary bytes, for a policy with exactly one key attribute. An empty key is
-	// an error. If absent, the key is taken from the attributes.
+	// valid. If absent, the key is taken from the attributes.
 	Key []byte `protobuf:"bytes,2,opt,name=key,proto3,oneof" json:"key,omitempty"`
 	// Named properties of the request, such as "user", "ip" or "tenant".
 	Attributes map[string]string `protobuf:"bytes,3,rep,name=attributes,proto3" json:"attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`

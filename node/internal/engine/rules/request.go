@@ -94,20 +94,3 @@ func FailAll(results []policy.Result, which int, err error) []policy.Result {
 	}
 	return results
 }
-
-var errEmptyKey = fmt.Errorf("%w: the key is empty, so it identifies nobody: "+
-	"give it a value, or leave it out to use the attributes", policy.ErrInvalid)
-
-// CheckParts rejects an explicit key whose parts are all empty, which all callers without an identity would
-// share. policy.Policy.AppendKey accepts it, so that an override that is stored for it can be removed.
-func CheckParts(parts []string) error {
-	if len(parts) == 0 {
-		return nil
-	}
-	for _, part := range parts {
-		if part != "" {
-			return nil
-		}
-	}
-	return errEmptyKey
-}
