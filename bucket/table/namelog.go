@@ -1,6 +1,7 @@
 package table
 
 import (
+	"maps"
 	"math/rand/v2"
 	"slices"
 
@@ -33,7 +34,8 @@ func (l *nameLog) add(id bucket.ID) {
 
 // NameChanges returns a stamp that increases by one whenever a name entry of a partition is added,
 // replaced or removed. It is 0 if the partition is closed. If all changes after the stamp since are
-// still known, changed has their IDs, so that stamp is since+len(changed).
+// still known, changed has their IDs, so that stamp is since+len(changed). A partition's first entries
+// are listed too, although its stamp jumps.
 func (t *Table) NameChanges(part int, since uint64) (stamp uint64, changed []bucket.ID) {
 	p := &t.parts[part]
 	p.mu.Lock()
@@ -50,6 +52,9 @@ func (t *Table) NameChanges(part int, since uint64) (stamp uint64, changed []buc
 	}
 	if n := l.stamp - since; n <= uint64(len(l.recent)) {
 		changed = slices.Clone(l.recent[len(l.recent)-int(n):])
+	}
+	if since == emptyStamp && len(p.overrides.byID) <= maxNameChanges {
+		changed = slices.Collect(maps.Keys(p.overrides.byID))
 	}
 	return l.stamp, changed
 }

@@ -24,7 +24,7 @@ type Customers struct {
 	cl    *cluster.Cluster
 	log   *audit.Log
 	rules *rules.Active
-	store *keystore.Limits
+	store identityStore
 }
 
 // Change applies changes, and returns their results in the same order.

@@ -214,7 +214,7 @@ func (a *apiKeys) lookUp(
 	begun := a.cl.Elapsed()
 	found := a.fetch(ctx, set, hash, id, wasValid, a.cl.LookupTimeout)
 	if found.Verdict == policy.KeyUnchecked {
-		return set.APIKeys.Failed(id, begun)
+		return set.APIKeys.Failed(id, begun, a.watch)
 	}
 	return found
 }
@@ -235,11 +235,17 @@ func (a *apiKeys) fetch(
 	}
 	stored, local := a.storeID(hash), false
 	found.Partition, found.Slot = int32(a.cl.PartitionOf(stored)), apikeys.SlotOf(stored)
-	if found.Key, found.Verdict, local = a.store.OwnAPIKey(stored, hash); local {
+	a.watch.Want(now)
+	learn := func() {
+		if found.Verdict == policy.KeyRevoked { // also for other spellings, and for lookups in flight
+			a.watch.Invalidate(stored)
+		}
 		set.APIKeys.Learn(id, found, now)
+	}
+	if found.Key, found.Verdict, local = a.store.OwnAPIKey(stored, hash); local {
+		learn()
 		return found
 	}
-	a.watch.Want(now)
 	ctx, cancel := context.WithTimeout(ctx, timeout(ctx, int(found.Partition)))
 	defer cancel()
 	if !wasValid {
@@ -255,7 +261,7 @@ func (a *apiKeys) fetch(
 	if found.Key, found.Verdict, err = a.store.APIKey(ctx, stored, hash); err != nil {
 		return apikeys.Answer{Verdict: policy.KeyUnchecked}
 	}
-	set.APIKeys.Learn(id, found, now)
+	learn()
 	return found
 }
 

@@ -109,7 +109,7 @@ func (c *customers) find(
 	defer cancel()
 	rec, err := c.read(ctx, stored)
 	if err != nil {
-		return c.cache.Failed(id, begun)
+		return c.cache.Failed(id, begun, c.keys.watch)
 	}
 	if rec != nil {
 		rec.ID = "" // the cache must not keep the name of an erased customer

@@ -12,6 +12,9 @@ import (
 // APIKeyID returns the ID under which an API key is stored.
 func (id *Identifier) APIKeyID(h policy.KeyHash) bucket.ID { return id.keys.storeID(h) }
 
+// Invalidate makes the next check look up an API key or a customer record that this node has changed.
+func (id *Identifier) Invalidate(stored bucket.ID) { id.keys.watch.Invalidate(stored) }
+
 // FindKey returns a lookup of API keys for explanations. It waits until ctx ends, and caches nothing.
 func (id *Identifier) FindKey(ctx context.Context) policy.FindKey {
 	return func(h policy.KeyHash) (*policy.APIKey, policy.KeyVerdict) {

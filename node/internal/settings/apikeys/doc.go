@@ -4,6 +4,7 @@
 //
 // A stored key is looked up again after FreshFor. While that lookup is in flight, other checks use
 // the old answer up to an age of UsableFor. So a revocation reaches every node within a second.
+// An answer that is known to have changed is never used again, even if its owner is unreachable.
 // Keys that the policies list are valid while those policies are in force, so a policy change drops
 // them: see Cache.After. A second Cache holds customer records, under the same rules.
 //

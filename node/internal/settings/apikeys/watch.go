@@ -106,11 +106,27 @@ func (w *Watch) confirmedAt(a *Answer, began time.Duration) time.Duration {
 	if int64(began) <= p.since.Load() {
 		return began
 	}
-	if changed := w.changed.Load(); changed != nil && int64(began) <= changed[a.Slot].Load() {
+	if int64(began) <= w.changedAt(a.Slot) {
 		return began
 	}
 	return max(began, until)
 }
+
+// hasChanged reports whether a change of an answer's slot was reported after the given time. w may be nil.
+func (w *Watch) hasChanged(a *Answer, after time.Duration) bool {
+	return w != nil && !a.Listed && int64(after) < w.changedAt(a.Slot)
+}
+
+func (w *Watch) changedAt(slot uint16) int64 {
+	if changed := w.changed.Load(); changed != nil {
+		return changed[slot].Load()
+	}
+	return 0
+}
+
+// Invalidate ends the use of all cached answers for an entry of the limits store. Call it on learning of
+// a change, because the owner may fail before the next poll.
+func (w *Watch) Invalidate(stored bucket.ID) { w.markChanged(SlotOf(stored), int64(w.cl.Elapsed())) }
 
 func (w *Watch) serve(_ transport.Hello, request []byte) (reply []byte, _ error) {
 	view, now := w.cl.View(), w.cl.Now()
@@ -263,10 +279,14 @@ func (w *Watch) record(e event, now int64) {
 		}
 		return
 	}
+	w.markChanged(uint16(e), now)
+}
+
+func (w *Watch) markChanged(slot uint16, now int64) {
 	if w.changed.Load() == nil {
 		w.changed.CompareAndSwap(nil, new([changeSlots]atomic.Int64))
 	}
-	raise(&w.changed.Load()[e], now)
+	raise(&w.changed.Load()[slot], now)
 }
 
 // raise sets v to n unless it is higher.
