@@ -63,7 +63,7 @@ func (s *Shortcuts) ask(k *key, owner *peers.Peer, now bucket.Instant, d *policy
 // learn notes the decision of another node.
 func (s *Shortcuts) learn(k *key, owner string, a *transport.Answer) {
 	switch limit := int(a.Which); {
-	case k.op == opRefund, k.pause != 0:
+	case k.pause != 0:
 		s.Denials.Forget(k.ID)
 	case !a.Decision.Allowed:
 		s.learnDenial(k, a.Decision, limit)

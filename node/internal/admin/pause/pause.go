@@ -168,7 +168,7 @@ func (p *Pauser) announce(ctx context.Context, m message) {
 
 func (p *Pauser) serveAnnounce(_ transport.Hello, m message) (cluster.None, error) {
 	p.engine.Owner.Pauses.Known.Announce(m.ID, p.cl.Now(), m.For)
-	p.engine.Leases.Release(m.ID)
+	p.engine.DropCached(m.ID)
 	return cluster.None{}, nil
 }
 

@@ -42,10 +42,14 @@ type entry struct {
 	Denial
 	denials      int
 	since, until bucket.Instant
+	resumes      bool // it follows an interrupted flood
 }
 
 func (e *entry) isFlooded(now bucket.Instant) bool {
-	return e != nil && e.denials >= floodDenials && e.Asked-e.since >= floodTime && now-e.Answered < calmAfter
+	if e == nil || e.denials < floodDenials || now-e.Answered >= calmAfter {
+		return false
+	}
+	return e.resumes || e.Asked-e.since >= floodTime
 }
 
 // Learn records a denial, unless another flooded key has its slot.
@@ -62,6 +66,7 @@ func (c *Cache) Learn(d Denial) {
 	if last != nil && last.ID == d.ID && (d.Answered-last.Answered < maxGap || last.isFlooded(d.Answered)) {
 		e.denials = min(last.denials+1, floodDenials)
 		e.since = last.since
+		e.resumes = last.resumes
 	}
 	valid := min(time.Duration(d.Asked-e.since), lease.DenyMax)
 	if !d.Decision.Never() {
@@ -129,5 +134,17 @@ func retryAfter(l *bucket.Limit, denied, reset time.Duration, extra int64) time.
 func (c *Cache) Forget(id bucket.ID) {
 	if e := c.find(id); e != nil {
 		c.slots.Load()[id.Hi%slots].CompareAndSwap(e, nil)
+	}
+}
+
+// Interrupt ends the repetition of a key's denial, because tokens were returned. A flood resumes after a few
+// more denials, so that frequent settlements do not send all of it to the owner.
+func (c *Cache) Interrupt(id bucket.ID, clock func() bucket.Instant) {
+	for e := c.find(id); e != nil; e = c.find(id) {
+		now := clock()
+		next := &entry{Denial: e.Denial, since: now, resumes: e.resumes || e.denials >= floodDenials}
+		if c.slots.Load()[id.Hi%slots].CompareAndSwap(e, next) {
+			return
+		}
 	}
 }

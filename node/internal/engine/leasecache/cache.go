@@ -224,6 +224,19 @@ func (c *Cache) Release(id bucket.ID) {
 	}
 }
 
+// EndDenials ends the deny lease of a key, and keeps its leased tokens.
+func (c *Cache) EndDenials(id bucket.ID) {
+	if c.count.Load() == 0 {
+		return
+	}
+	s := c.entries.Shard(id)
+	s.Lock()
+	defer s.Unlock()
+	if e := s.ByID[id]; e != nil {
+		e.ForgetDenials()
+	}
+}
+
 // dropLocked removes an entry. Its remaining tokens are lost.
 func (c *Cache) dropLocked(s *shardmap.Shard[*entry], e *entry) {
 	delete(s.ByID, e.ID)

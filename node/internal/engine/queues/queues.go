@@ -17,7 +17,7 @@ func New(cl *cluster.Cluster, owned *table.Table, paused *pauses.Store) (*Server
 	}
 	c := &Client{
 		cl: cl, wake: make(chan struct{}, 1),
-		requests: make(map[uint64]*Request), backends: make(map[bucket.ID]*backendState), refusals: make(refusalCache),
+		requests: make(map[uint64]*Request), backends: make(map[bucket.ID]*backendState),
 	}
 	c.local = &loopback{server: s, client: c}
 	s.Connect(c.local)

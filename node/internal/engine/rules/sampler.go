@@ -94,16 +94,17 @@ func (s *Sampler) Learn(id bucket.ID, now time.Duration, unpaid int64, d *policy
 	}
 }
 
-// ForgetSamples makes the next check of a key that was reset a decided one. With unpaid, it also drops the
-// cost that has not been charged yet. r may be nil.
-func (r *Rule) ForgetSamples(id bucket.ID, unpaid bool) {
-	if r == nil {
-		return
+// ForgetVerdicts makes the next check of a key a decided one.
+func (s *Set) ForgetVerdicts(id bucket.ID) {
+	for _, sampler := range s.samplers {
+		sampler.forget(id, false)
 	}
-	for _, plans := range r.plans {
-		if p := plans.Enforced; p != nil && p.Sampler != nil {
-			p.Sampler.forget(id, unpaid)
-		}
+}
+
+// ForgetSamples is like ForgetVerdicts, and also drops the cost that has not been charged yet.
+func (s *Set) ForgetSamples(id bucket.ID) {
+	for _, sampler := range s.samplers {
+		sampler.forget(id, true)
 	}
 }
 

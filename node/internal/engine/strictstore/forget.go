@@ -77,7 +77,11 @@ func (c *Central) ResetStored(ctx context.Context, l *Limits, id bucket.ID, tag 
 }
 
 // DropDenial discards the cached denial of a group.
-func (c *Central) DropDenial(id bucket.ID) { c.denials.drop(id) }
+func (c *Central) DropDenial(id bucket.ID) {
+	if c.store != nil {
+		c.denials.drop(id)
+	}
+}
 
 // Forget discards this node's state of a group: its cached denial, its prefetched tokens, and the
 // uncharged usage of the limits with a tag, which may be bucket.AllLimits. Open charges keep their
