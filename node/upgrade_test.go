@@ -214,8 +214,11 @@ func TestFounderYields(t *testing.T) {
 		frames   uint8
 		startsAt time.Duration // of the other member; the founder starts at 1 min
 		meetAt   time.Duration
+		stored   uint32 // the version on the other member's disk
 		want     uint32
 	}{
+		"0.5, finalized":      {frames: 15, stored: 3, meetAt: 2 * time.Minute, want: 3},
+		"0.5, unfinalized":    {frames: 15, meetAt: 2 * time.Minute, want: previousVersion},
 		"older release":       {frames: previousFrames, meetAt: 2 * time.Minute, want: previousVersion},
 		"upgraded member":     {meetAt: 2 * time.Minute, want: previousVersion},
 		"after the probation": {meetAt: 10 * time.Minute, want: LatestClusterVersion},
@@ -234,7 +237,9 @@ func TestFounderYields(t *testing.T) {
 					return start(t, cfg)
 				}
 				var member *Node
-				if c.startsAt == 0 {
+				if c.stored != 0 {
+					member = alone("member", c.frames, Config{Store: &versionDisk{known: true, version: c.stored}})
+				} else if c.startsAt == 0 {
 					member = alone("member", c.frames, Config{Unfinalized: true})
 				}
 				sleepUntil(time.Minute)
@@ -249,6 +254,9 @@ func TestFounderYields(t *testing.T) {
 				member.cl.Peers.Update([]ring.Member{{ID: "founder", Boot: 1, Peer: "founder", State: ring.Active}},
 					func(string) bool { return true })
 				sleepUntil(c.meetAt + 10*time.Second)
+				if _, err := member.cl.Peers.Call(t.Context(), "founder", transport.AskStatus, nil); err != nil && c.frames == 15 {
+					t.Errorf("the founder does not answer a node that it has not dialed, such as a guest: %v", err)
+				}
 				member.cl.NotifyChanged()
 				sleepUntil(c.meetAt + time.Minute)
 				wantClusterVersion(t, c.want, founder, member)
@@ -423,6 +431,11 @@ func TestFinalizeVersion(t *testing.T) {
 		n1 = upgraded("n1", previousVersion)
 		time.Sleep(2 * time.Minute)
 		wantClusterVersion(t, previousVersion, n1, n2, n3) // the number of an earlier upgrade has no effect
+
+		n1.Close()
+		n1 = upgraded("n1", 3) // as in a program that was written for release 0.5
+		time.Sleep(2 * time.Minute)
+		wantClusterVersion(t, 3, n1, n2, n3)
 
 		n1.Close()
 		n1 = upgraded("n1", LatestClusterVersion)

@@ -21,13 +21,13 @@ func versionsMeet(t *testing.T, w world) {
 		names          []string // by the refusal
 	}{
 		"this build":           {none, none, transport.MaxVersion, nil},
-		"a newer dialer":       {versions{0, 16}, none, 15, nil},
-		"a newer node dialed":  {none, versions{0, 16}, 15, nil},
-		"both newer":           {versions{0, 17}, versions{0, 16}, 16, nil},
-		"an older dialer":      {versions{8, 9}, none, 0, []string{"8 to 9", "14 to 15", "update the older node"}},
-		"an older node dialed": {none, versions{8, 9}, 0, []string{"8 to 9", "14 to 15", "update the older node"}},
+		"a newer dialer":       {versions{0, 17}, none, 16, nil},
+		"a newer node dialed":  {none, versions{0, 17}, 16, nil},
+		"both newer":           {versions{0, 18}, versions{0, 17}, 17, nil},
+		"an older dialer":      {versions{8, 9}, none, 0, []string{"8 to 9", "14 to 16", "update the older node"}},
+		"an older node dialed": {none, versions{8, 9}, 0, []string{"8 to 9", "14 to 16", "update the older node"}},
 		"the version before":   {versions{13, 14}, none, 14, nil},
-		"a far newer one":      {versions{16, 16}, none, 0, []string{"16 to 16", "14 to 15", "update the older node"}},
+		"a far newer one":      {versions{17, 17}, none, 0, []string{"17 to 17", "14 to 16", "update the older node"}},
 	} {
 		own, other := hello("n1x"), hello("n2x")
 		own.MinVersion, own.MaxVersion = c.dialed.lowest, c.dialed.highest

@@ -10,7 +10,7 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// vetTimeout is how long a stream from the previous release waits for Dialed to admit its peer.
+// vetTimeout is how long a stream from release 0.4 waits for Dialed to admit its peer.
 const vetTimeout = 5 * time.Second
 
 // MinFrames returns the frame version that peers must speak. A network that enforces it in the handshake
@@ -57,16 +57,25 @@ func (m *Manager) Accepted(ctx context.Context, peer transport.Hello, s transpor
 	return &olderStream{Stream: s, ctx: ctx, manager: m, peer: peer}, m.admit(peer)
 }
 
-// isOlder reports whether a peer runs the previous release.
-func isOlder(peer transport.Hello) bool {
-	return peer.WithVersions().MaxVersion < cluster.Latest.Frames()
+// isOlder reports whether a peer runs an earlier release.
+func isOlder(peer transport.Hello) bool { return latestOf(peer) < cluster.Latest }
+
+// latestOf returns the highest version that a peer supports.
+func latestOf(peer transport.Hello) cluster.Version {
+	v := cluster.Latest
+	for v > cluster.Oldest && peer.WithVersions().MaxVersion < v.Frames() {
+		v--
+	}
+	return v
 }
 
-// meetOlder returns to the version of the previous release, if this node has founded a higher one by
-// mistake. The exchange of versions would do that too, but the peer is not admitted to it otherwise.
+// meetOlder returns to the highest version that a peer supports, if this node has founded a higher one by
+// mistake. That admits the peer to the exchange of versions, which may lower the version further.
 func (m *Manager) meetOlder(peer transport.Hello) {
-	if own := m.state(); own.yieldsTo(peer.Boot) {
-		m.learn(peer.ID, state{Decided: true, Version: cluster.Oldest, Boot: peer.Boot, FoundedEmpty: own.FoundedEmpty})
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if own := m.stateLocked(); own.yieldsTo(peer.Boot) && latestOf(peer) < own.Version {
+		m.lowerLocked(latestOf(peer), peer.ID)
 	}
 }
 
@@ -81,15 +90,18 @@ func (m *Manager) admit(peer transport.Hello) error {
 		transport.ErrRefused, version, peer.ID)
 }
 
-// isVetted reports whether a peer of the previous release is known not to be too old.
+// isVetted reports whether a peer of an earlier release is known not to be too old.
 func (m *Manager) isVetted(peer transport.Hello) bool {
+	if latestOf(peer) > cluster.Oldest { // it never runs below Oldest, and may be a guest, which nobody dials
+		return true
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	conn := m.older[peer.ID]
 	return conn != nil && conn.Hello().Boot == peer.Boot || m.isJoining(peer)
 }
 
-// An olderStream comes from a node of the previous release. Until that node is vetted, the stream
+// An olderStream comes from a node of an earlier release. Until that node is vetted, the stream
 // delivers only exchanges of versions.
 type olderStream struct {
 	transport.Stream

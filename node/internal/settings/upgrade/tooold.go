@@ -14,8 +14,8 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// A node does not join a cluster below cluster.Oldest. Most such peers fail the handshake. But the last
-// release speaks the same frames whether or not it is finalized, so it is asked for its version before
+// A node does not join a cluster below cluster.Oldest. Most such peers fail the handshake. But release
+// 0.4 speaks the same frames whether or not it is finalized, so it is asked for its version before
 // its connection carries anything else.
 
 const (
@@ -28,18 +28,18 @@ const (
 
 // The release whose finalized clusters have cluster.Oldest, and the one before it.
 const (
-	lastRelease     = "0.4"
+	oldestRelease   = "0.4"
 	previousRelease = "0.3"
 )
 
 // Why a peer is too old, and what to do.
 const (
 	finalizeStep = "run drossel upgrade finalize (in Go: Node.FinalizeUpgrade)"
-	notFinalized = "its upgrade is not finalized. Run release " + lastRelease + " on all nodes, " +
+	notFinalized = "its upgrade is not finalized. Run release " + oldestRelease + " on all nodes, " +
 		finalizeStep + ", and then start this version"
-	eachRelease = "Upgrade all nodes to " + previousRelease + " if they are older, and then to " + lastRelease +
+	eachRelease = "Upgrade all nodes to " + previousRelease + " if they are older, and then to " + oldestRelease +
 		". After each, " + finalizeStep + ". Then start this version"
-	oldRelease = "it runs a release before " + lastRelease + ". " + eachRelease
+	oldRelease = "it runs a release before " + oldestRelease + ". " + eachRelease
 	withoutTLS = "it does not use TLS, so it runs release 0.1, unless its peer address is wrong. " + eachRelease
 )
 

@@ -25,7 +25,7 @@ func (m *Manager) logUnfinalized() {
 	}
 	advice := fmt.Sprintf("when you no longer need to, run drossel upgrade finalize, or set Config.FinalizeVersion to %d",
 		cluster.Latest)
-	if m.cfg.FinalizeAt == cluster.Latest {
+	if m.cfg.FinalizeAt > own.Version {
 		advice = "Config.FinalizeVersion will finalize it when all members are upgraded"
 	}
 	attrs := []any{"cluster_version", own.Version}
@@ -35,7 +35,7 @@ func (m *Manager) logUnfinalized() {
 	m.cl.Log.Info("the upgrade is not finalized, so the cluster can be rolled back: "+advice, attrs...)
 }
 
-// finalizeWhenReady finalizes the cluster once all members are reachable and support cluster.Latest.
+// finalizeWhenReady finalizes the cluster once all members are reachable and support Config.FinalizeAt.
 //
 // If members can change, that must have been so for the whole probation. A restarted seed takes itself
 // for the whole cluster until the others find it, and those may run the previous release.
@@ -51,7 +51,7 @@ func (m *Manager) finalizeWhenReady(ctx context.Context) {
 	for readyFor := time.Duration(0); !m.isFinal(); {
 		if m.isReady(ctx) {
 			if readyFor >= wait {
-				_, _ = m.Finalize(ctx) // fails only if the members have just changed; the loop tries again
+				_, _ = m.finalizeAt(ctx, m.cfg.FinalizeAt) // if the members have just changed, the loop tries again
 			}
 			readyFor += readyInterval
 		} else {
@@ -63,17 +63,17 @@ func (m *Manager) finalizeWhenReady(ctx context.Context) {
 	}
 }
 
-// isFinal reports whether the version is cluster.Latest, and can no longer yield to a lower one.
+// isFinal reports whether the version has reached Config.FinalizeAt, and can no longer yield to a lower one.
 func (m *Manager) isFinal() bool {
 	own := m.state()
-	return own.Version == cluster.Latest && own.Founder == 0
+	return own.Version >= m.cfg.FinalizeAt && own.Founder == 0
 }
 
 // isReady reports whether the cluster is unfinalized, and nothing prevents finalizing it.
 func (m *Manager) isReady(ctx context.Context) bool {
-	if m.state().Version == cluster.Latest || !m.isMember() || m.Blocked() != nil {
+	if m.state().Version >= m.cfg.FinalizeAt || !m.isMember() || m.Blocked() != nil {
 		return false
 	}
 	s, err := m.Status(ctx)
-	return err == nil && len(s.Obstacles()) == 0
+	return err == nil && len(obstaclesTo(m.cfg.FinalizeAt, s)) == 0
 }
