@@ -30,7 +30,7 @@ func apiKeyImportCommand() *cobra.Command {
 
   hash                 the SHA-256 of the key, as drossel api-key hash prints it
   user, tenant, tier   its owner (tier also: plan)
-  customer             its tenant or user, whichever the policies use for customers
+  customer             the default for tenant or user, whichever identifies customers
   name                 a label; an empty cell keeps the stored one
   addresses            the networks from which it may be used (also: from)
   expires_at           when it stops working, such as 2030-01-31 or 2030-01-31T18:00:00Z
@@ -76,6 +76,7 @@ func (im *apiKeyImport) format() importFormat {
 				"from": "addresses", "revoked": "revoke", "disabled": "revoke", "deleted": "revoke", "remove": "revoke",
 				"active": "enabled", "plan": "tier", "customerid": "customer", "keyname": "name",
 			}),
+			optional: []string{"customer", "customerid", "name", "keyname", "plan"},
 			suspects: []suspectColumn{
 				suspectExpiry,
 				{negatedRestriction, "enabled"},
@@ -153,7 +154,8 @@ func (im *apiKeyImport) readAttributes(
 	return cmp.Or(cmp.Or(errs[:]...), k.Validate())
 }
 
-// readCustomer sets the attribute of k that identifies customers, if the line names one.
+// readCustomer sets the attribute of k that identifies customers, if the line names one and that
+// attribute is empty. Beside a tenant or user, the column may be a mere description.
 func (im *apiKeyImport) readCustomer(l *importLine, values map[string]string, k *policy.APIKey) error {
 	customer, err := l.nameValue(values, "customer")
 	if customer == "" {
@@ -166,14 +168,14 @@ func (im *apiKeyImport) readCustomer(l *importLine, values map[string]string, k 
 	}
 	attribute := cmp.Or(set.CustomerAttribute(), "tenant")
 	field := map[string]*string{"tenant": &k.Tenant, "user": &k.User}[attribute]
+	if field == nil && k.Tenant+k.User != "" {
+		return nil
+	}
 	if field == nil {
 		return fatalError{fmt.Errorf("the policies identify customers by %s, which an API key cannot have: "+
 			"rename the column customer to tenant or user", attribute)}
 	}
-	if *field != "" && *field != customer {
-		return fmt.Errorf("customer and %s differ, but mean the same: remove one column", attribute)
-	}
-	*field = customer
+	*field = cmp.Or(*field, customer)
 	return nil
 }
 

@@ -49,6 +49,19 @@ func TestAPIKeyImportLeavesNoKeyValidSilently(t *testing.T) {
 	}
 }
 
+// Release 0.4 documented that it ignores these columns.
+func TestAPIKeyImportAcceptsFormerlyIgnoredColumns(t *testing.T) {
+	run := liveNode(t, apiKeyPolicies)
+	hash := policy.HashKey("key").String()
+	run("api-key set "+hash+" --tenant acme --tier gold", 0)
+	for columns, cells := range map[string]string{
+		"customer": "Acme Inc.", "plan": "Gold yearly", "customer,customer_id": "Acme,17", "name,key_name": "Ann,CI", "game": "chess",
+	} {
+		writeFile(t, "keys.csv", columns+",hash,tenant,tier\n"+cells+","+hash+",acme,gold\n")
+		run("api-key import keys.csv", 0, "1 line changed nothing")
+	}
+}
+
 func TestAPIKeyImportExplainsBadFiles(t *testing.T) {
 	run := liveNode(t, apiKeyPolicies)
 	hash := policy.HashKey("key").String()
@@ -57,7 +70,6 @@ func TestAPIKeyImportExplainsBadFiles(t *testing.T) {
 		"hash,user\nHASH,ann\u200b\n":                   "invisible character U+200B",
 		"hash,user\nHASH,Smith, Ann\n":                  "3 values, want 2",
 		"hash,user,expires_at\nHASH,ann\n":              "2 values, want 3: expires_at is missing",
-		"hash,tenant,customer\nHASH,acme,bolt\n":        "customer and tenant differ",
 		"hash,user,User\nHASH,ann,bob\n":                "appears twice",
 		"hash,user,revoke,revoked\nHASH,ann,,1\n":       "mean the same",
 		"key,user\nsecret-key,ann\n":                    "no column hash",

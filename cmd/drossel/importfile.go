@@ -30,6 +30,9 @@ type importColumns struct {
 	suspects []suspectColumn
 	// opposites maps a column to the one with the inverse meaning, which a hint names too.
 	opposites map[string]string
+	// optional lists normalized names that are ignored if they are ambiguous or misspelt. Release 0.4
+	// ignored them always, and its files must still be accepted.
+	optional []string
 }
 
 // A suspectColumn is a pattern of header names, and the column that they may stand for.
@@ -81,8 +84,11 @@ func (c *importColumns) find(text string) string {
 func (c *importColumns) readHeader(cells []string) (columns, ignored []string, err error) {
 	for _, text := range cells {
 		column := c.find(text)
-		if at := slices.Index(columns, column); column == "" {
-			if near := c.nearest(normalizeColumn(text)); near != "" {
+		if at := slices.Index(columns, column); c.yields(text, cells) {
+			column = ""
+			ignored = append(ignored, strconv.Quote(text))
+		} else if column == "" {
+			if near := c.nearest(normalizeColumn(text)); near != "" && !slices.Contains(c.optional, near) {
 				hint := strconv.Quote(near)
 				if opposite := c.opposites[near]; opposite != "" {
 					hint += fmt.Sprintf(" (the opposite of %q)", opposite)
@@ -98,6 +104,17 @@ func (c *importColumns) readHeader(cells []string) (columns, ignored []string, e
 		columns = append(columns, column)
 	}
 	return columns, ignored, nil
+}
+
+// yields reports whether a header cell is optional, and another cell names the same column.
+func (c *importColumns) yields(text string, cells []string) bool {
+	same := 0
+	for _, other := range cells {
+		if c.find(other) == c.find(text) {
+			same++
+		}
+	}
+	return same > 1 && slices.Contains(c.optional, normalizeColumn(text))
 }
 
 // nearest returns the column that an unknown name may stand for, or "".
