@@ -30,7 +30,7 @@ const version = "v0.0.0-test.1"
 func TestRelease(t *testing.T) {
 	here := platform{runtime.GOOS, runtime.GOARCH}
 	if here.os != "linux" {
-		t.Skip("packages and images are for Linux")
+		machine.Skip(t, "Linux, for packages and images", "run on Linux")
 	}
 	out := filepath.Join(t.TempDir(), "one")
 	build(t, here, out)
@@ -140,7 +140,7 @@ func testImage(t *testing.T, archive string) {
 		t.Errorf("%+v, %v", config, err)
 	}
 	if os.Geteuid() != 0 {
-		t.Skip("to run the image takes root")
+		machine.Skip(t, "the right to run the image", "run as root")
 	}
 	files := mutate.Extract(image)
 	defer files.Close()

@@ -14,6 +14,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // root is the top of the repository, seen from the directory of this package, in which go test runs it.
@@ -31,7 +33,7 @@ var (
 func tracked(t *testing.T) []string {
 	t.Helper()
 	if _, err := os.Stat(filepath.Join(root, ".git")); errors.Is(err, fs.ErrNotExist) {
-		t.Skip("the rules are about a checkout, and this is a copy without git's records")
+		machine.Skip(t, "git's list of files", "run in a clone of the repository")
 	}
 	loading.Lock()
 	defer loading.Unlock()

@@ -2,13 +2,13 @@ package e2e
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/drossel-dev/drossel/test/accesslog"
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
@@ -127,44 +127,42 @@ policies:
 	run(t, "replay", file(t, "cut.log.gz", "\x1f\x8b\x08")).wants(t, 2, "cut.log.gz")
 }
 
-// TestReplayLarge plays a log of 10,000 requests, if it lies beside the repository.
+// TestReplayLarge plays a log of 10,000 requests.
 func TestReplayLarge(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
-	const log = "../../../shared/data/access.log.gz"
-	if _, err := os.Stat(log); errors.Is(err, fs.ErrNotExist) {
-		t.Skip(err)
-	}
-	for _, nodes := range []int{1, 5} {
-		got := command{}.replay(t, log, "--rate", "100/h", "--burst", "20", "--nodes", fmt.Sprint(nodes))
-		if got.Admitted != 9129 || got.Denied != 871 || got.DeniedKeys != 48 || got.Skipped != 0 {
-			t.Errorf("%+v, want 9129 admitted and 871 denied, of 48 keys", got)
+	log := accesslog.Generate(t, machine.Rand(t, 0))
+	replay := func(limits []accesslog.Limit, args ...string) {
+		t.Helper()
+		denied, keys := log.Denials(limits...)
+		if denied < 100 {
+			t.Fatalf("%+v deny only %d requests of the log", limits, denied)
 		}
-	}
-	// Two limits of one policy are a group: together they deny other requests than each alone.
-	second, hour := "{rate: 1/s, burst: 3}", "{rate: 200/h, burst: 30}"
-	for _, c := range []struct {
-		limits               string
-		admitted, denied, of int
-	}{
-		{second, 9863, 137, 19},
-		{hour, 9652, 348, 18},
-		{second + ", " + hour, 9643, 357, 25},
-	} {
-		limits := file(t, "limits.yaml", "version: 1\npolicies: {web: {key: [ip], limits: ["+c.limits+"]}}\n")
-		for _, nodes := range []int{1, 3, 5} {
-			got := command{}.replay(t, log, "--policy", limits, "--nodes", fmt.Sprint(nodes))
-			if got.Admitted != c.admitted || got.Denied != c.denied || got.DeniedKeys != c.of {
-				t.Errorf("%s on %d nodes: %+v, want %d admitted and %d denied, of %d keys", c.limits, nodes, got, c.admitted, c.denied, c.of)
+		for _, nodes := range []string{"1", "3", "5"} {
+			got := command{}.replay(t, append([]string{log.File, "--nodes", nodes}, args...)...)
+			if got.Admitted != accesslog.Lines-denied || got.Denied != denied || got.DeniedKeys != keys || got.Skipped != 0 {
+				t.Errorf("%+v on %s nodes: %+v, want %d denied, of %d keys", limits, nodes, got, denied, keys)
 			}
 		}
+	}
+	replay([]accesslog.Limit{{Interval: time.Hour / 100, Burst: 20}}, "--rate", "100/h", "--burst", "20")
+
+	// Two limits of one policy are a group: together they deny other requests than each alone.
+	second := accesslog.Limit{Interval: time.Second, Burst: 3}
+	hour := accesslog.Limit{Interval: time.Hour / 200, Burst: 30}
+	for text, limits := range map[string][]accesslog.Limit{
+		"{rate: 1/s, burst: 3}":                           {second},
+		"{rate: 200/h, burst: 30}":                        {hour},
+		"{rate: 1/s, burst: 3}, {rate: 200/h, burst: 30}": {second, hour},
+	} {
+		replay(limits, "--policy", file(t, "limits.yaml", "version: 1\npolicies: {web: {key: [ip], limits: ["+text+"]}}\n"))
 	}
 }
 
 func TestCommands(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
-	run(t, "version").wants(t, 0, "drossel ", " go1.", "frames 14 to 15, policy language level ")
+	run(t, "version").wants(t, 0, "drossel ", " go1.", "frames 14 to 16, policy language level ")
 	run(t, "completion", "bash").wants(t, 0, "bash completion", "__start_drossel")
 	run(t, "--help").wants(t, 0, "serve", "check", "members", "ring", "leases", "replay", "demo",
 		"DROSSEL_DATA_DIR", "Exit codes:")

@@ -30,7 +30,7 @@ func Program(t testing.TB, name string) string {
 	switch pkg := debianPackage(name); {
 	case err == nil:
 	case pkg == "":
-		skip(t, name, "install it; Debian has no package for it")
+		Skip(t, name, "install it; Debian has no package for it")
 	default:
 		Lacks(t, name, "install it (Debian: "+pkg+")")
 	}
@@ -44,12 +44,12 @@ func Lacks(t testing.TB, what, how string) {
 	if os.Getenv("DROSSEL_TEST_NEEDS") == "all" {
 		t.Fatalf("needs %s: %s", what, how)
 	}
-	skip(t, what, how)
+	Skip(t, what, how)
 }
 
-// skip skips a test, and records the reason in the file DROSSEL_TEST_SKIPS for the summary of
-// test/run.
-func skip(t testing.TB, what, how string) {
+// Skip is like [Lacks], for a prerequisite that even a full run may lack. It records the reason in the
+// file DROSSEL_TEST_SKIPS for the summary of test/run.
+func Skip(t testing.TB, what, how string) {
 	t.Helper()
 	appendLine(t, "DROSSEL_TEST_SKIPS", what+": "+how)
 	t.Skipf("needs %s: %s", what, how)

@@ -8,18 +8,19 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/api"
 )
 
 // TestNameFailsOver uses a name without dns:///, whose first address accepts connections and hangs.
 func TestNameFailsOver(t *testing.T) {
 	if os.Getenv("HTTPS_PROXY")+os.Getenv("https_proxy") != "" {
-		t.Skip("a proxy would resolve the name")
+		machine.Skip(t, "name resolution without a proxy", "unset HTTPS_PROXY")
 	}
 	_, port, _ := net.SplitHostPort(newStation(t, "127.0.0.1:0", "n2").addr)
 	hung, err := net.Listen("tcp", "127.0.0.2:"+port)
 	if err != nil {
-		t.Skipf("needs a second loopback address: %v", err)
+		machine.Skip(t, "a second loopback address", "add 127.0.0.2 to the loopback interface")
 	}
 	defer hung.Close()
 	original := *api.LookUpHost

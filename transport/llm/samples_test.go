@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestSamples reads answers that somebody has collected, if DROSSEL_LLM_SAMPLES names a folder with them: an index.json lists, as llm, the file of each, and
@@ -16,7 +18,7 @@ import (
 func TestSamples(t *testing.T) {
 	folder := os.Getenv("DROSSEL_LLM_SAMPLES")
 	if folder == "" {
-		t.Skip("DROSSEL_LLM_SAMPLES names no folder of samples")
+		machine.Skip(t, "recorded responses of model providers (optional)", "set DROSSEL_LLM_SAMPLES")
 	}
 	text, err := os.ReadFile(filepath.Join(folder, "index.json"))
 	if err != nil {

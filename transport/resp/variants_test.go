@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 
 	"github.com/drossel-dev/drossel/bucket/cell"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
@@ -79,7 +80,7 @@ var scriptDir = flag.String("scripts", "", "a directory with one script of a lib
 // after it has been reformatted.
 func TestScriptTexts(t *testing.T) {
 	if *scriptDir == "" {
-		t.Skip("the texts belong to their libraries: pass -scripts DIRECTORY")
+		machine.Skip(t, "the Lua scripts of other libraries (optional)", "go test ./transport/resp -scripts DIRECTORY")
 	}
 	files, _ := filepath.Glob(filepath.Join(*scriptDir, "*"))
 	for _, file := range files {

@@ -3,13 +3,14 @@ package replay_test
 import (
 	"context"
 	"math/big"
-	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/replay"
+	"github.com/drossel-dev/drossel/test/accesslog"
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
@@ -28,6 +29,7 @@ func tierOf(ip string) string {
 
 func (l tiered) Check(ctx context.Context, at time.Time, req policy.Request) (policy.Decision, error) {
 	req.Attributes["tier"] = tierOf(req.Attributes["ip"])
+	time.Sleep(25 * time.Millisecond) // the holds of the last request end before the log's clock advances
 	return l.lim.Check(ctx, at, req)
 }
 
@@ -44,14 +46,16 @@ func (b *ratBucket) fill(at time.Time) {
 	}
 }
 
-// TestAccessLogThroughPolicies plays a real log through policies with conditions, exemptions, tiers, an override and a limit for images
+// TestAccessLogThroughPolicies plays a large log through policies with conditions, exemptions, tiers, an override and a limit for images
 // that is in shadow mode, and counts what the same words mean by fractions.
 func TestAccessLogThroughPolicies(t *testing.T) {
 	machine.Heavy(t)
-	if _, err := os.Stat(access); err != nil {
-		t.Skip("no real log here")
-	}
-	web := record(t, access, "")
+	synctest.Test(t, testAccessLogThroughPolicies)
+}
+
+func testAccessLogThroughPolicies(t *testing.T) {
+	log := accesslog.Generate(t, machine.Rand(t, 0))
+	web := record(t, log.File, "")
 	set, err := policy.Parse("limits.yaml", []byte(`
 version: 1
 attributes: {ip: {ipv4: 32, ipv6: 64}}
@@ -83,7 +87,7 @@ policies:
 			continue
 		case images:
 			count, per, burst = 10, time.Minute, 5
-		case ip == "198.18.4.163":
+		case ip == accesslog.Crawler:
 			count, burst = 200, 100
 		case tierOf(ip) == "staff":
 			admitted++

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math/big"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,12 +17,11 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/replay"
+	"github.com/drossel-dev/drossel/test/accesslog"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
-const (
-	small  = "../../../test/data/small.log"
-	access = "../../../../shared/data/access.log.gz"
-)
+const small = "../../../test/data/small.log"
 
 // buckets is a Limiter over one bucket per value of the attribute that it is keyed by.
 type buckets struct {
@@ -169,14 +167,13 @@ func randomLog(random *rand.Rand, lines int) string {
 }
 
 func TestAccessLogAgainstReference(t *testing.T) {
-	if _, err := os.Stat(access); err != nil {
-		t.Skip("no real log here")
-	}
-	web := record(t, access, "")
+	log := accesslog.Generate(t, machine.Rand(t, 0))
+	web := record(t, log.File, "")
 	r := compare(t, web, bucket.Limit{Count: 100, Per: time.Hour, Burst: 20}, "ip")
-	if r.Requests != 10000 || r.Admitted != 9129 || r.Denied != 871 || r.DeniedKeys != 48 {
-		t.Errorf("%d requests, %d admitted, %d denied, %d keys denied; want 10000, 9129, 871, 48", r.Requests, r.Admitted,
-			r.Denied, r.DeniedKeys)
+	denied, keys := log.Denials(accesslog.Limit{Interval: time.Hour / 100, Burst: 20})
+	if r.Requests != accesslog.Lines || r.Denied != int64(denied) || r.DeniedKeys != int64(keys) {
+		t.Errorf("%d requests, %d denied, %d keys denied; want %d, %d, %d",
+			r.Requests, r.Denied, r.DeniedKeys, accesslog.Lines, denied, keys)
 	}
 	r.Top = r.Top[:10]
 	var b strings.Builder

@@ -18,12 +18,11 @@ import (
 
 	"github.com/drossel-dev/drossel/cmd/internal/lines"
 	"github.com/drossel-dev/drossel/cmd/internal/weblog"
+	"github.com/drossel-dev/drossel/test/accesslog"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
-const (
-	small  = "../../../test/data/small.log"
-	access = "../../../../shared/data/access.log.gz"
-)
+const small = "../../../test/data/small.log"
 
 var start = time.Date(2026, 3, 1, 9, 0, 0, 0, time.UTC)
 
@@ -413,15 +412,16 @@ func TestSmallLog(t *testing.T) {
 	}
 }
 
-// TestAccessLog reads a real log: 10,000 lines, which are not in the order of time.
+// TestAccessLog reads a large log: 10,000 lines, which are not in the order of time.
 func TestAccessLog(t *testing.T) {
-	if _, err := os.Stat(access); err != nil {
-		t.Skip("no real log here")
-	}
-	entries, sum := readAll(t, []string{access}, "", weblog.Options{})
-	ips := map[string]bool{}
+	log := accesslog.Generate(t, machine.Rand(t, 0))
+	entries, sum := readAll(t, []string{log.File}, "", weblog.Options{})
+	ips := map[string][]time.Time{}
 	for _, e := range entries {
-		ips[e.IP] = true
+		ips[e.IP] = append(ips[e.IP], e.At)
+	}
+	if diff := cmp.Diff(log.Arrivals, ips); diff != "" {
+		t.Errorf("requests by address (-want +got):\n%s", diff)
 	}
 	if len(entries) != 10000 || sum.Skipped != 0 || sum.Late != 0 {
 		t.Errorf("%d entries, %d skipped, %d late, want 10000, 0, 0", len(entries), sum.Skipped, sum.Late)
