@@ -1,5 +1,5 @@
 # Run with: test/run --all --stage lint
-# gofmt, vet and staticcheck are not listed, because every test/run checks them.
+# gofmt, vet and staticcheck are not listed, because test/run --full checks them.
 version: "2"
 
 run:

@@ -51,7 +51,7 @@ jobs:
           - stages: unit,race
           - stages: long
           - stages: e2e
-          - stages: release,soak,benchmarks
+          - stages: release,soak
     steps:
       - uses: actions/checkout@v5
         with:
@@ -60,6 +60,13 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: 20
+      - uses: actions/cache@v4
+        with:
+          path: |
+            /go/pkg/mod
+            ~/.cache/go-build
+          key: go-${{ strategy.job-index }}-${{ hashFiles('**/go.sum') }}
+          restore-keys: go-${{ strategy.job-index }}-
       - name: Trust the checkout, which another user owns
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: test/run --full --stage ${{ matrix.stages }}

@@ -112,9 +112,16 @@ func TestRunFullExtendsPlain(t *testing.T) {
 		if r.status != 0 {
 			t.Fatalf("exit status %d:\n%s", r.status, r.output)
 		}
-		if !slices.Contains(r.commands, "go test -vet=off ./... mode=") {
-			t.Errorf("the short tests of all packages did not run: %q", r.commands)
-		}
+	}
+	if !slices.Contains(plain.commands, "go test -vet=off ./... mode=") {
+		t.Errorf("the short tests of all packages did not run: %q", plain.commands)
+	}
+	runs := make(map[string]int)
+	for _, name := range full.tested("-vet=off") {
+		runs[name]++
+	}
+	for _, name := range full.tested("-race") {
+		runs[name]--
 	}
 	first, all := plain.steps(), full.steps()
 	if len(first) == 0 || len(all) <= len(first) || !slices.Equal(first, all[:len(first)]) {
@@ -126,6 +133,9 @@ func TestRunFullExtendsPlain(t *testing.T) {
 	long := full.tested("mode=full")
 	for _, p := range list(t, "-find", "./...") {
 		name, _ := ours(p.ImportPath)
+		if runs[name] != 1 {
+			t.Errorf("--full tests %s %d times without the race detector, want once", name, runs[name])
+		}
 		files, _ := filepath.Glob(filepath.Join(root, name, "*_test.go"))
 		for _, file := range files {
 			text, err := os.ReadFile(file)
@@ -202,7 +212,13 @@ func TestRunArguments(t *testing.T) {
 }
 
 func TestWorkflowRunsAllStages(t *testing.T) {
-	workflow, err := os.ReadFile(filepath.Join(root, ".github/workflows/test.yml"))
+	wantAllStages(t, "test.yml", "--full")
+	wantAllStages(t, "weekly.yml", "--all")
+}
+
+func wantAllStages(t *testing.T, file, mode string) {
+	t.Helper()
+	workflow, err := os.ReadFile(filepath.Join(root, ".github/workflows", file))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -212,10 +228,10 @@ func TestWorkflowRunsAllStages(t *testing.T) {
 			got = append(got, strings.Split(stages, ",")...)
 		}
 	}
-	want := strings.Fields(run(t, "test/run", "--full", "--list"))
+	want := strings.Fields(run(t, "test/run", mode, "--list"))
 	slices.Sort(got)
 	slices.Sort(want)
 	if !slices.Equal(got, want) {
-		t.Errorf("the workflow runs the stages %q, want %q", got, want)
+		t.Errorf("%s runs the stages %q, want %q", file, got, want)
 	}
 }

@@ -102,6 +102,7 @@ func TestNodeClient(t *testing.T) {
 // TestNodeQuickStart installs the package into an empty project, and follows the quick start there.
 func TestNodeQuickStart(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	const page = "cmd/drossel/docs/start/node.md"
 	home := t.TempDir()
 	project, clone := filepath.Join(home, "empty"), filepath.Join(home, "drossel", nodeClientDir)

@@ -156,6 +156,7 @@ func (b block) try(t *testing.T, dir string, env ...string) {
 // needs to compile nothing again.
 func TestPageCommands(t *testing.T) {
 	machine.Heavy(t)
+	t.Parallel()
 	blocks := blocksOf(t, "sh", pages...)
 	if len(blocks) < 6 {
 		t.Fatalf("%d blocks of commands", len(blocks))

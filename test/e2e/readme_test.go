@@ -62,6 +62,9 @@ func TestReadme(t *testing.T) {
 		if !t.Run(fmt.Sprint(i+1), func(t *testing.T) { b.try(t, dir, env...) }) {
 			return // the others need what it installs
 		}
+		if i == 0 {
+			t.Parallel() // only the demo depends on timing
+		}
 	}
 	t.Run("program", func(t *testing.T) { tryProgram(t, home, env...) })
 }

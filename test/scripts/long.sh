@@ -2,6 +2,12 @@
 # shellcheck shell=bash
 # shellcheck disable=SC2046 # lists of packages are split into words on purpose
 
+stage_benchmarks() {
+	relax_gc
+	step "each benchmark once"
+	tests -run '^$' -bench . -benchtime 1x -short $(packages_with Benchmark)
+}
+
 stage_lint() {
 	step "golangci-lint"
 	go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.12.2 run
@@ -81,7 +87,7 @@ stage_repeat() {
 	step "end-to-end tests, five times, and the others ten times in random order"
 	build_node_client
 	tests -timeout 30m -v -run 'Scale|Roll|Deployment|Cut|Owner|OneToFive|Start' ./test/e2e -long | grep -v '^=== '
-	tests -race -count=5 -timeout 60m ./test/e2e
+	for _ in 1 2 3 4 5; do tests -race -count=1 -timeout 60m -parallel 6 ./test/e2e; done
 	race -count=10 -shuffle="$seed" -timeout 30m -- $(directories ./node/... ./transport/... ./ring/...)
 }
 

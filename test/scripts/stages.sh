@@ -62,7 +62,14 @@ stage_static() {
 stage_unit() {
 	relax_gc
 	step "go test ./..."
-	tests ./...
+	local later=''
+	if contains "$stages" long; then later="$deferrable $(long_packages)"; fi
+	if contains "$stages" e2e; then later="$later ./test/e2e"; fi
+	if [ -z "$later" ]; then
+		tests ./...
+	else # those stages run the short tests of their packages too
+		tests $(directories ./... | except $later)
+	fi
 }
 
 stage_linters() {
@@ -72,6 +79,9 @@ stage_linters() {
 	step "Node.js: tsc --strict and ESLint"
 	build_node_client
 	npm run --prefix "$node_client" --silent lint
+	cp test/scripts/eslint.config.mjs "$node_client/repository.config.mjs"
+	npm exec --prefix "$node_client" --no -- eslint --config "$node_client/repository.config.mjs" --max-warnings 0 \
+		node/page/files test/programs test/e2e/testdata
 
 	step "Python: ruff and mypy --strict"
 	local bin=$DROSSEL_TEST_PYTHON_ENV/bin
@@ -108,11 +118,13 @@ stage_race() {
 
 background_long() { printf "${mode#--} %s\n" $deferrable; }
 
+long_packages() { directories ./... | except ./test/e2e $deferrable | with_text "$asks_for_mode" '*_test.go'; }
+
 stage_long() {
 	relax_gc
 	enable_long_tests
 	step "long tests, and more seeds"
-	tests -timeout 1h $(directories ./... | except ./test/e2e $deferrable | with_text "$asks_for_mode" '*_test.go')
+	tests -timeout 1h $(long_packages)
 }
 
 stage_e2e() {
@@ -122,39 +134,46 @@ stage_e2e() {
 	tests -timeout 1h -parallel 6 ./test/e2e # the parallel tests mostly wait
 }
 
-# check_module runs the static checks in another module: check_module DIRECTORY FLAG...
-check_module() { (cd "$1" && go vet "${@:2}" ./... && go run $staticcheck "${@:2}" ./...) || record_failure; }
+# check_module runs the static checks in another module: check_module DIRECTORY [FLAG...] PATTERN
+check_module() { (cd "$1" && go vet "${@:2}" && go run $staticcheck "${@:2}") || record_failure; }
 
 stage_modules() {
 	enable_long_tests
 	relax_gc
 	step "benchmarks"
-	check_module test/bench
+	check_module test/bench ./...
 	(cd test/bench && tests -timeout 5m ./...)
 
 	step "third-party limiter libraries"
-	check_module test/programs/limiters
+	check_module test/programs/limiters ./...
 
 	step "examples" # the tag avoids compiling a large codec that gin does not need here
-	check_module node/limit/examples -tags nomsgpack
+	check_module node/limit/examples -tags nomsgpack ./...
 	(cd node/limit/examples && tests -tags nomsgpack ./...)
+}
+
+# chart_is_released reports whether the chart, and the files that its tests read, are those of the last release.
+chart_is_released() {
+	local last inputs=(cmd/release/{chart,compose.yaml,go.mod} node/metrics/{alerts.yaml,dashboards}
+		cmd/drossel/docs/guides/embedded-cluster.md ':!cmd/release/chart/cluster_test.go') # only --all runs the last
+	last=$(grep -oE '[0-9a-f]{40}' test/release/release.go | tail -n 1)
+	git diff --quiet "$last" -- "${inputs[@]}" 2>/dev/null && [ -z "$(git ls-files -o --exclude-standard "${inputs[@]}")" ]
 }
 
 stage_release() {
 	enable_long_tests
 	relax_gc
 	step "build a release and run its contents"
-	check_module cmd/release
-	(cd cmd/release && tests -timeout 10m ./...)
+	local packages=./...
+	if [ "$mode" != --all ] && chart_is_released; then # its tests compile Helm and Kubernetes
+		packages=$(cd cmd/release && directories ./... | except ./chart)
+		printf '%s\t%s\n' "$PWD" "a change of the Helm chart since the last release: test/run --all tests it anyway" >>"$temp/skips"
+	fi
+	check_module cmd/release $packages
+	(cd cmd/release && tests -timeout 10m $packages)
 }
 
 stage_soak() {
 	step "one minute of faults"
 	test/soak --duration 1m --seed "$seed"
-}
-
-stage_benchmarks() {
-	relax_gc
-	step "each benchmark once"
-	tests -run '^$' -bench . -benchtime 1x -short $(packages_with Benchmark)
 }

@@ -4,6 +4,7 @@
 # run_stage runs $stage in a subshell, so that a failing command ends only that stage.
 # The subshell must not be part of a condition, where bash would ignore set -e.
 run_stage() {
+	local began=$SECONDS
 	set +e
 	(
 		set -e
@@ -11,8 +12,11 @@ run_stage() {
 	)
 	local status=$?
 	set -e
+	record_time "$stage" "$began"
 	[ "$status" = 0 ] || record_failure
 }
+
+record_time() { printf '%6d s  %s\n' $((SECONDS - $2)) "$1" >>"$temp/times"; } # NAME START
 
 # step announces the next step of a stage.
 step() {
@@ -74,11 +78,13 @@ start_background() {
 }
 
 await_background() {
-	local job
+	local job began
 	for job in $background; do
 		stage=${job%:*}
 		step "the tests that ran in the background"
+		began=$SECONDS
 		wait "${job#*:}" || record_failure
+		record_time "$stage: waiting for the background" "$began"
 		background=${background#" $job"}
 		tee -a "$temp/log" <"$temp/$stage.log"
 	done
@@ -117,11 +123,19 @@ with_text() {
 	{ grep -lsE "$1" "${files[@]}" || true; } | sed 's|/[^/]*$||' | uniq
 }
 
+print_times() {
+	printf '\nStages:\n'
+	cat "$temp/times"
+	printf '\nSlowest packages, without compiling:\n'
+	awk '/^(ok|FAIL)/ && $3 ~ /^[0-9.]+s$/ { printf "%6d s  %s\n", $3, $2 }' "$temp/log" | sort -rn | sed -n 1,20p
+}
+
 # summary prints what failed and what was skipped, and exits.
 summary() {
 	local status=$? job
 	trap - EXIT
 	for job in $background; do kill -- "-${job#*:}" 2>/dev/null || true; done
+	if $full && [ -s "$temp/times" ]; then print_times; fi
 	if [ -s "$temp/skips" ]; then
 		printf '\nSkipped because of missing prerequisites:\n'
 		cut -f 2 "$temp/skips" | sort | uniq -c | sed -E 's/^ *([0-9]+) /  \1 × /'

@@ -1,0 +1,58 @@
+name: weekly
+
+on:
+  schedule:
+    - cron: "17 2 * * 6"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  # TestWorkflowRunsAllStages checks that the matrix has every stage of test/run --all.
+  all:
+    name: test/run --all --stage ${{ matrix.stages }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    container:
+      image: golang:1.26-bookworm # test/run installs Debian's packages
+      options: --privileged --init # for network namespaces, firewall rules and small file systems
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - stages: static
+          - stages: unit
+          - stages: long
+          - stages: race
+          - stages: linters
+          - stages: e2e
+          - stages: modules
+          - stages: release
+          - stages: soak
+          - stages: benchmarks
+          - stages: lint
+          - stages: vulnerabilities
+          - stages: coverage
+          - stages: fuzz
+          - stages: random
+          - stages: repeat
+          - stages: kubernetes
+          - stages: endurance
+          - stages: interop
+          - stages: measurements
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # tests build the released versions from the history
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - if: matrix.stages == 'kubernetes' || matrix.stages == 'e2e' || matrix.stages == 'release'
+        uses: mamba-org/setup-micromamba@v2 # for the programs that Debian lacks
+        with:
+          init-shell: none
+      - name: Trust the checkout, which another user owns
+        run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: test/run --all --stage ${{ matrix.stages }}
