@@ -23,6 +23,7 @@ var releases = []struct {
 	{"0.2", "d8053e0732a7787ddb6aad7d8c60c16f40d5157f", 7},
 	{"0.3", "4d5d42a24a9a25053c093c46f6ea25d949a3078d", 12},
 	{"0.4", "80c86c54046c477dff84de1d61f49c4ee5719123", 13},
+	{"0.5", "f577c682059b291f80b7ef6990dacfd9fddc601f", 14},
 }
 
 var (

@@ -36,6 +36,10 @@ var accepted = map[string]map[string]string{
 		"./transport.MaxVersion: value changed from 14 to 16":    framesChange,
 		"./node.LatestClusterVersion: value changed from 2 to 4": versionChange,
 	},
+	"f577c68": {
+		"./transport.MaxVersion: value changed from 15 to 16":    framesChange,
+		"./node.LatestClusterVersion: value changed from 3 to 4": versionChange,
+	},
 }
 
 const versionChange = "it names the highest version that a release supports"

@@ -19,7 +19,7 @@ func TestBearerKeysOfReleases(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
 	old, this := command{program: released(t, release.Third)}, command{swift: true}
-	last := command{program: released(t, release.Last)}
+	last := command{program: released(t, release.Fourth)}
 	keys := names("sk-live-0123456789abcdef0123456789-", 8)
 	text := "version: 1\npolicies: {api: {key: [api_key], limits: [{quota: 100/year}]}}\napi_keys:\n  keys:\n"
 	for i, key := range keys {

@@ -127,7 +127,11 @@ func (s *shop) wantExactCharges(after string) {
 func TestFinalizeUpgrade(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
-	old, this := command{program: released(t, release.Last)}, command{swift: true}
+	withEachPeerRelease(t, testFinalizeUpgrade)
+}
+
+func testFinalizeUpgrade(t *testing.T, from origin) {
+	old, this := command{program: released(t, from.commit)}, command{swift: true}
 	disks := t.TempDir()
 	common := slices.Concat(patient, []string{"--policy", file(t, "limits.yaml", finalizePolicies), "--partitions", "31"})
 	s := &shop{t: t, client: newWeb(t), orders: make(map[string]int64)}
@@ -163,7 +167,8 @@ func TestFinalizeUpgrade(t *testing.T) {
 	step("the upgrade", func() {
 		join(this, leave())
 		at("upgrade", "finalize").wants(t, 1, "n2 runs an older release")
-		at("upgrade", "status").wants(t, 0, "not finalized", "n2: uses 2, supports 2", "before you can finalize")
+		at("upgrade", "status").wants(t, 0, "not finalized", "before you can finalize",
+			fmt.Sprintf("n2: uses %d, supports %[1]d", from.version))
 		join(this, leave())
 	})
 	step("the rollback", func() {
@@ -180,14 +185,14 @@ func TestFinalizeUpgrade(t *testing.T) {
 	doctor := at("doctor")
 	doctor.wants(t, doctor.code, "note: versions", "drossel upgrade finalize")
 	step("finalizing", func() {
-		at("upgrade", "finalize", "--reason", "stable").wants(t, 0, "finalized the cluster at version 3")
+		at("upgrade", "finalize", "--reason", "stable").wants(t, 0, "finalized the cluster at version 4")
 		at("upgrade", "finalize").wants(t, 0, "nothing changed")
 	})
 	at("upgrade", "status", "--json").wants(t, 0, `"finalized":true`, `"kept":true`)
 	at("audit", "--json").wants(t, 0, `"action":"upgrade.finalize"`, `"reason":"stable"`)
 	for _, d := range nodes {
-		if got := s.client.metrics(t, d)["drossel_cluster_version"]; got != 3 {
-			t.Errorf("drossel_cluster_version is %v at %s, want 3", got, d.name)
+		if got := s.client.metrics(t, d)["drossel_cluster_version"]; got != 4 {
+			t.Errorf("drossel_cluster_version is %v at %s, want 4", got, d.name)
 		}
 		if line := d.line("level=ERROR"); line != "" {
 			t.Error(line)
@@ -206,7 +211,7 @@ func TestReleasesAreKeptOut(t *testing.T) {
 			old := command{program: released(t, commit)}
 			dir, export := t.TempDir(), filepath.Join(t.TempDir(), "state")
 			d := startSwift(t, "--name", "new", "--data-dir", dir, "--unfinalized")
-			run(t, "upgrade", "finalize", "--addr", d.http).wants(t, 0, "finalized the cluster at version 3")
+			run(t, "upgrade", "finalize", "--addr", d.http).wants(t, 0, "finalized the cluster at version 4")
 			late := old.start(t, "--name", "old", "--join", d.gossip, "--join-timeout", "1s")
 			d.logged(t, "refused a node of an older release", "upgrade that node", "peer=old")
 			late.logged(t, "update the older node")
@@ -218,7 +223,7 @@ func TestReleasesAreKeptOut(t *testing.T) {
 
 			old.run(t, "serve", "--data-dir", dir, "--gossip", "127.0.0.1:0", "--grpc", "", "--http", "127.0.0.1:0").
 				wants(t, 1, "cannot be rolled back", "run a newer release")
-			run(t, "state", "export", dir, export).wants(t, 0, "cluster   version 3", "policies  0 revisions")
+			run(t, "state", "export", dir, export).wants(t, 0, "cluster   version 4", "policies  0 revisions")
 			advice := "use the release that wrote it"
 			if !slices.Contains(release.Since(release.Third), commit) {
 				advice = "use the program that has written it"
@@ -237,15 +242,19 @@ func TestDataOfReleasesIsUnfinalized(t *testing.T) {
 		t.Run(from.String(), func(t *testing.T) {
 			t.Parallel()
 			old, last := from.command(t), command{program: released(t, release.Last)}
+			if from.since(release.OldestPeer) {
+				last = old
+			}
 			dir, imported := t.TempDir(), t.TempDir()
 			old.start(t, "--data-dir", dir).terminate(t)
 			run(t, "state", "import", old.export(t, dir), imported).wants(t, 0, fmt.Sprint("cluster   version ", from.version))
+			version := fmt.Sprint("version ", from.continuesAt())
 			for _, dir := range []string{dir, imported} {
 				d := startSwift(t, "--data-dir", dir)
-				run(t, "upgrade", "status", "--addr", d.http).wants(t, 0, "cluster version 2 of 3: not finalized")
+				run(t, "upgrade", "status", "--addr", d.http).wants(t, 0, version+" of 4: not finalized")
 				d.terminate(t)
-				last.run(t, "state", "verify", dir).wants(t, 0, "cluster   version 2")
-				last.run(t, "state", "import", command{}.export(t, dir), t.TempDir()).wants(t, 0, "cluster   version 2")
+				last.run(t, "state", "verify", dir).wants(t, 0, "cluster   "+version)
+				last.run(t, "state", "import", command{}.export(t, dir), t.TempDir()).wants(t, 0, "cluster   "+version)
 			}
 		})
 	}

@@ -52,6 +52,15 @@ const (
 // fixtureSignals are the ways in which the node of a fixture has stopped.
 var fixtureSignals = []string{"SIGTERM", "SIGKILL"}
 
+// fixtureModels are spellings of one model. Release 0.4 has a bucket for each.
+var fixtureModels = []string{"llama3", "Llama3", "models/llama3", "llama3:latest"}
+
+func modelRequest(model string) policy.Request {
+	return policy.Request{Policy: "models", Attributes: map[string]string{"team": "red", "model": model}}
+}
+
+func (o origin) hasCredits() bool { return o.version >= 2 }
+
 func (o origin) archive() string { return filepath.Join("testdata", "releases", o.String()+".zip") }
 
 // fixtureFlags returns the flags of a daemon that uses a data directory, and sends its usage to sink.
@@ -171,6 +180,24 @@ func (f *fixture) verifyUsage(t *testing.T, data string, audit []string) {
 		if f.from.since(release.Second) { // at version 0, the two spellings of the key had two buckets
 			wantLeft(policy.Request{Policy: "keyed", Attributes: map[string]string{"api_key": fixtureAPIKey}}, 465)
 		}
+		if f.from.hasCredits() {
+			wantLeft(policy.Request{Policy: "prepaid", Key: "ann"}, 1000+200-70)
+		}
+		if f.from.since(release.Fourth) {
+			for _, model := range fixtureModels {
+				wantLeft(modelRequest(model), 90)
+			}
+			if _, err := n.FinalizeUpgrade(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			// Each spelling brings its usage along with its first request.
+			for _, model := range fixtureModels {
+				if _, err := n.Check(t.Context(), modelRequest(model)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			wantLeft(modelRequest(fixtureModels[0]), int64(100-12*len(fixtureModels)))
+		}
 
 		var actions []string
 		for _, r := range n.Audit(t.Context(), time.Time{}, 0).Records {
@@ -203,7 +230,13 @@ func (f *fixture) verifyDaemon(t *testing.T, data string, operatorData bool) {
 			t.Errorf("own-%d has a limit of %d, want %d", i, a.Limit, 100+i)
 		}
 	}
-	n.run(t, "upgrade", "status").wants(t, 0, "cluster version 2 of 3: not finalized")
+	n.run(t, "upgrade", "status").wants(t, 0, "cluster version 2 of 4: not finalized")
+	if f.from.hasCredits() { // the payment is remembered, so repeating it adds nothing
+		n.run(t, "credit", "add", "prepaid", "ann", "1000", "--id", "pay-1").wants(t, 0)
+		if a := client.check(t, n.daemon, object{"policy": "prepaid", "key": "ann"}); a.Remaining != 1000+200-70-1 {
+			t.Errorf("after a repeated payment: %+v", a)
+		}
+	}
 	if operatorData {
 		token := func(name string) string { return file(t, "token", f.Tokens[name]) }
 		n.run(t, "token", "list", "--token-file", token("olga")).wants(t, 0, "shop")

@@ -64,6 +64,12 @@ func writeFixture(t *testing.T, from origin, signal, dir string) {
 	}))
 	defer billing.Close()
 	sink, policies := "", releasePolicies
+	if from.since(release.Fourth) {
+		policies += "  models: {key: [team, model], limits: [{quota: 100/year}]}\n"
+	}
+	if from.hasCredits() {
+		policies += "  prepaid: {key: [user], limits: [{credits: 0}]}\n"
+	}
 	if from.since(release.Second) {
 		sink = billing.URL
 		policies += laterPolicies
@@ -86,6 +92,19 @@ func writeFixture(t *testing.T, from origin, signal, dir string) {
 		n.run(t, "check", "window", customer, "--cost", fmt.Sprint(1+i)).wants(t, 0)
 	}
 	n.run(t, "check", "jobs", "nightly", "--limit", "100/d", "--cost", "7").wants(t, 0)
+	if from.since(release.Fourth) {
+		for _, model := range fixtureModels {
+			in := object{"policy": "models", "attributes": modelRequest(model).Attributes, "cost": 10}
+			if a := client.check(t, n.daemon, in); a.Remaining != 90 {
+				t.Fatalf("%s: %+v", model, a)
+			}
+		}
+	}
+	if from.hasCredits() {
+		n.run(t, "credit", "add", "prepaid", "ann", "1000", "--id", "pay-1").wants(t, 0)
+		n.run(t, "check", "prepaid", "ann", "--cost", "70").wants(t, 0)
+		n.run(t, "credit", "add", "prepaid", "ann", "200", "--id", "pay-2").wants(t, 0)
+	}
 
 	if from.since(release.Second) {
 		n.run(t, "limits", "set", "keyed", "Bearer "+fixtureAPIKey, "--quota", "500/year").wants(t, 0)

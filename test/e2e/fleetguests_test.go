@@ -43,18 +43,27 @@ func TestSixtyInstances(t *testing.T) {
 	f.wantAdmittedByAll("new clients", pods, fleetClients(2), limit)
 }
 
-// TestFleetGainsGuests rolls a fleet of the last release forward under load, and finalizes it.
+// TestFleetGainsGuests rolls a fleet of a release forward under load, and finalizes it. From release 0.5 on,
+// it has guests all along.
 func TestFleetGainsGuests(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
+	withEachPeerRelease(t, testFleetGainsGuests)
+}
+
+func testFleetGainsGuests(t *testing.T, from origin) {
 	const size, seats, limit = 6, 3, 3
 	f := newFleet(t)
 	f.zones = 3
-	before := compileIn(t, release.Source(t, release.Fourth), f.source("before"))
+	source, owners := f.source("before"), size
+	if from.since(release.Fifth) {
+		source, owners = withSeats(source, seats), seats
+	}
+	before := compileIn(t, release.Source(t, from.commit), source)
 	after := f.buildWithSeats(seats)
 	policy := fleetPolicy(t, limit, time.Now())
 	pods := f.start(size, before, policy)
-	f.awaitOwners(pods, size)
+	f.awaitOwners(pods, owners)
 
 	var exhausted []string
 	underLoad := func(at []*daemon, change func()) {
@@ -86,7 +95,7 @@ func TestFleetGainsGuests(t *testing.T) {
 		copy(batch, f.start(len(batch), after, policy))
 		underLoad(pods, func() { f.terminate(old) })
 	}
-	f.awaitOwners(pods, size)
+	f.awaitOwners(pods, owners)
 	underLoad(pods, func() {
 		waitFor(t, "the upgrade to be finalized", func() bool {
 			status, _ := f.get(pods[0], "/finalize", nil)
@@ -98,7 +107,11 @@ func TestFleetGainsGuests(t *testing.T) {
 }
 
 func (f *fleet) buildWithSeats(seats int) string {
-	return compile(f.t, strings.Replace(f.source("seats"), "Expect: 3,", fmt.Sprintf("Expect: 3, MaxOwners: %d,", seats), 1))
+	return compile(f.t, withSeats(f.source("seats"), seats))
+}
+
+func withSeats(source string, seats int) string {
+	return strings.Replace(source, "Expect: 3,", fmt.Sprintf("Expect: 3, MaxOwners: %d,", seats), 1)
 }
 
 // terminate stops instances together, and waits for them.

@@ -11,7 +11,6 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/drossel-dev/drossel/test/machine"
-	"github.com/drossel-dev/drossel/test/release"
 )
 
 const mixedPolicies = `version: 1
@@ -29,7 +28,11 @@ policies:
 func TestCallsBetweenReleases(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
-	previous := command{program: released(t, release.Last)}
+	withEachPeerRelease(t, testCallsBetweenReleases)
+}
+
+func testCallsBetweenReleases(t *testing.T, from origin) {
+	previous := command{program: released(t, from.commit)}
 	args := slices.Concat(patient, []string{
 		"--policy", file(t, "limits.yaml", mixedPolicies), "--redis-door", "127.0.0.1:0", "--partitions", "31",
 		"--secret-file", file(t, "secret", strings.Repeat("s", 32)),

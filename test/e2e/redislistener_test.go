@@ -10,7 +10,6 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/drossel-dev/drossel/test/machine"
-	"github.com/drossel-dev/drossel/test/release"
 )
 
 // TestRedisListener checks that the Redis listener uses the same TLS and access tokens as the other listeners,
@@ -91,7 +90,11 @@ func TestRedisInspect(t *testing.T) {
 func TestCountersThroughReleases(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
-	program := released(t, release.Last)
+	withEachPeerRelease(t, testCountersThroughReleases)
+}
+
+func testCountersThroughReleases(t *testing.T, from origin) {
+	program := released(t, from.commit)
 	d := start(t, "--name", "new", "--redis-door", "127.0.0.1:0", "--unfinalized")
 	c, err := rueidis.NewClient(rueidis.ClientOption{InitAddress: []string{d.redis}, DisableCache: true})
 	if err != nil {

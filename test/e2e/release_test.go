@@ -48,17 +48,37 @@ type origin struct {
 }
 
 var (
-	unfinalizedThird = origin{release.Third, 0}
-	unfinalizedLast  = origin{release.Last, 1}
+	unfinalizedThird  = origin{release.Third, 0}
+	unfinalizedFourth = origin{release.Fourth, 1}
+	unfinalizedFifth  = origin{release.Fifth, 2}
 
 	// olderOrigins have fixtures. Their programs run only in test/run --all.
-	olderOrigins = []origin{{release.First, 0}, {release.Second, 0}, unfinalizedThird, {release.Third, 1}}
-	origins      = append(slices.Clone(olderOrigins), unfinalizedLast, origin{release.Last, 2})
+	olderOrigins = []origin{
+		{release.First, 0}, {release.Second, 0}, unfinalizedThird, {release.Third, 1}, unfinalizedFourth, {release.Fourth, 2},
+	}
+	origins = append(slices.Clone(olderOrigins), unfinalizedFifth, origin{release.Fifth, 3})
 )
+
+// withEachPeerRelease runs a parallel subtest for each finalized release whose cluster this version can join.
+func withEachPeerRelease(t *testing.T, test func(*testing.T, origin)) {
+	for _, from := range origins {
+		if from.since(release.OldestPeer) && !from.isUnfinalized() {
+			t.Run(release.Name(from.commit), func(t *testing.T) {
+				t.Parallel()
+				test(t, from)
+			})
+		}
+	}
+}
+
+// continuesAt returns the cluster version at which this version runs the origin's data.
+func (o origin) continuesAt() int { return max(o.version, 2) }
 
 func (o origin) String() string { return fmt.Sprintf("%s-v%d", release.Name(o.commit), o.version) }
 
-func (o origin) isUnfinalized() bool { return o == unfinalizedThird || o == unfinalizedLast }
+func (o origin) isUnfinalized() bool {
+	return o == unfinalizedThird || o == unfinalizedFourth || o == unfinalizedFifth
+}
 
 // since reports whether the origin is the given release, or a later one.
 func (o origin) since(commit string) bool { return slices.Contains(release.Since(commit), o.commit) }
@@ -101,13 +121,17 @@ func editions(t *testing.T, client *web, d *daemon) []edition {
 	return out.Editions
 }
 
-// TestClusterWithReleases runs nodes of the last release and of this version in one cluster. Together they
+// TestClusterWithReleases runs nodes of a release and of this version in one cluster. Together they
 // must decide every key as a single node would. The old nodes are then replaced one at a time, without any
 // effect on callers.
 func TestClusterWithReleases(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
-	program := released(t, release.Last)
+	withEachPeerRelease(t, testClusterWithReleases)
+}
+
+func testClusterWithReleases(t *testing.T, from origin) {
+	program := released(t, from.commit)
 	args := slices.Concat(patient, []string{"--policy", file(t, "limits.yaml", burstOf(10)), "--label", t.Name()})
 	var nodes []*daemon
 	for i, c := range []command{{program: program}, {swift: true}, {program: program}} {

@@ -28,7 +28,7 @@ func TestOperatorDataOfReleases(t *testing.T) {
 				t.Parallel()
 				operatorDataPersists(t, command{program: released(t, commit)}, this, how == "SIGKILL")
 			})
-			if commit != release.Last {
+			if !slices.Contains(release.Since(release.OldestPeer), commit) {
 				continue
 			}
 			t.Run(release.Name(commit)+" rollback "+how, func(t *testing.T) {

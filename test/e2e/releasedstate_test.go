@@ -73,6 +73,7 @@ type releasedState struct {
 	client     *web
 	names      [3]string
 	revisions  []edition
+	version    float64  // the cluster version at which this version continues
 	partitions []string // the environment that sets their number
 }
 
@@ -86,6 +87,7 @@ func writeReleasedState(t *testing.T, old command, killed, fewPartitions bool) *
 	}
 	s.env = slices.Concat(old.env, s.partitions)
 	s.begin(t, 0, 1, 2)
+	s.version = max(2, s.client.metrics(t, s.nodes[0])["drossel_cluster_version"])
 	at := func(i int, args ...string) result { return mixedNode{s.nodes[i], old}.run(t, args...) }
 	at(0, "policy", "apply", file(t, "first.yaml", burstOf(10))).wants(t, 0, " 1 (")
 	at(1, "policy", "apply", file(t, "second.yaml", releasePolicies)).wants(t, 0, " 2 (")
@@ -156,8 +158,8 @@ func (s *releasedState) verify(t *testing.T, d *daemon) {
 			}
 		}
 	}
-	if got := s.client.metrics(t, d)["drossel_cluster_version"]; got != 2 {
-		t.Errorf("drossel_cluster_version is %v at %s, want 2", got, d.name)
+	if got := s.client.metrics(t, d)["drossel_cluster_version"]; got != s.version {
+		t.Errorf("drossel_cluster_version is %v at %s, want %v", got, d.name, s.version)
 	}
 	if line := d.line("level=ERROR"); line != "" {
 		t.Error(line)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/test/machine"
-	"github.com/drossel-dev/drossel/test/release"
 )
 
 // TestUpgradeAndBack rolls a finalized cluster of the last release forward under load, and back, as a
@@ -17,7 +16,11 @@ import (
 func TestUpgradeAndBack(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
-	old, this := command{program: released(t, release.Last)}, command{swift: true}
+	withEachPeerRelease(t, testUpgradeAndBack)
+}
+
+func testUpgradeAndBack(t *testing.T, from origin) {
+	old, this := command{program: released(t, from.commit)}, command{swift: true}
 	disks, client, begun := t.TempDir(), newWeb(t), time.Now()
 	disk := func(name string) []string { return []string{"--data-dir", filepath.Join(disks, name)} }
 	r := &roster{args: slices.Concat(patient, []string{

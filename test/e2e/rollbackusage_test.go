@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/test/machine"
-	"github.com/drossel-dev/drossel/test/release"
 )
 
 // TestRollbackKeepsNewUsage leaves debts, draining buckets and the usage of inactive limits on disk and in
@@ -16,7 +15,11 @@ import (
 func TestRollbackKeepsNewUsage(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
-	old, this := command{program: released(t, release.Last)}, command{swift: true}
+	withEachPeerRelease(t, testRollbackKeepsNewUsage)
+}
+
+func testRollbackKeepsNewUsage(t *testing.T, from origin) {
+	old, this := command{program: released(t, from.commit)}, command{swift: true}
 	text, policies := "version: 1\nunits: [tokens]\npolicies:\n", []string(nil)
 	for kind, limit := range map[string]string{
 		"bucket": "rate: %d/30d", "quota": "quota: %d/month", "sliding": "rate: %d/30d, algorithm: sliding_window",

@@ -25,7 +25,7 @@ func TestClusterTooOldToJoin(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
 	this := command{swift: true}
-	for _, from := range []origin{{release.Second, 0}, unfinalizedThird, {release.Third, 1}, unfinalizedLast} {
+	for _, from := range []origin{{release.Second, 0}, unfinalizedThird, {release.Third, 1}, unfinalizedFourth} {
 		t.Run(from.String(), func(t *testing.T) {
 			t.Parallel()
 			old := from.command(t)
@@ -41,7 +41,7 @@ func TestClusterTooOldToJoin(t *testing.T) {
 				}
 				c.resume(old, i, float64(from.version))
 			}
-			if from.commit != release.Last {
+			if from.commit != release.OldestPeer {
 				return
 			}
 
@@ -87,7 +87,7 @@ func TestClusterWithoutTLSIsTooOld(t *testing.T) {
 func TestStopAndUpgrade(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
-	for _, from := range []origin{unfinalizedThird, unfinalizedLast} {
+	for _, from := range []origin{unfinalizedThird, unfinalizedFourth} {
 		t.Run(from.String(), func(t *testing.T) {
 			t.Parallel()
 			stopAndUpgrade(t, from.command(t))

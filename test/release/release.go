@@ -1,7 +1,7 @@
 package release
 
 import (
-	"archive/zip"
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -29,13 +29,20 @@ const Third = "4d5d42a24a9a25053c093c46f6ea25d949a3078d"
 // otherwise version 1.
 const Fourth = "80c86c54046c477dff84de1d61f49c4ee5719123"
 
-// Last is the only release whose nodes work in one cluster with nodes of this version.
-const Last = Fourth
+// Fifth speaks peer frames up to version 15. Its clusters have version 3 if they are finalized, and
+// otherwise version 2.
+const Fifth = "f577c682059b291f80b7ef6990dacfd9fddc601f"
+
+// Last is the only release that test/run --full builds.
+const Last = Fifth
+
+// OldestPeer is the oldest release whose nodes work in one cluster with nodes of this version.
+const OldestPeer = Fourth
 
 // Commits are the releases that this version stays compatible with, oldest first. Programs that
 // compile against one of them keep compiling, its clients keep working, and its data directories
 // and backups can be opened. Append each new release, and update [Last].
-var Commits = []string{First, Second, Third, Fourth}
+var Commits = []string{First, Second, Third, Fourth, Fifth}
 
 // Since returns a release and all later ones.
 func Since(commit string) []string { return Commits[slices.Index(Commits, commit):] }
@@ -80,11 +87,11 @@ func Source(t *testing.T, commit string) string {
 	if _, err := git("cat-file", "-e", commit+"^{commit}"); err != nil {
 		machine.Lacks(t, "git's history, for the source of "+Short(commit), "run git fetch --unshallow")
 	}
-	archive := filepath.Join(t.TempDir(), "source.zip")
-	if out, err := git("archive", "--format=zip", "-o", archive, commit); err != nil {
+	archive := filepath.Join(t.TempDir(), "source.tar")
+	if out, err := git("archive", "--format=tar", "-o", archive, commit); err != nil {
 		t.Fatalf("git archive %s: %v\n%s", commit, err, out)
 	}
-	if err := unpack(archive, releases, dir); err != nil {
+	if err := unpack(t.Context(), archive, releases, dir); err != nil {
 		t.Fatal(err)
 	}
 	return dir
@@ -92,12 +99,7 @@ func Source(t *testing.T, commit string) string {
 
 // unpack extracts an archive to dir, which is inside parent. Other tests may do so concurrently, so
 // dir is created atomically, by a rename.
-func unpack(archive, parent, dir string) error {
-	files, err := zip.OpenReader(archive)
-	if err != nil {
-		return err
-	}
-	defer files.Close()
+func unpack(ctx context.Context, archive, parent, dir string) error {
 	if err := os.MkdirAll(parent, 0o700); err != nil {
 		return err
 	}
@@ -106,8 +108,8 @@ func unpack(archive, parent, dir string) error {
 		return err
 	}
 	defer os.RemoveAll(unfinished)
-	if err := os.CopyFS(unfinished, files); err != nil {
-		return err
+	if out, err := exec.CommandContext(ctx, "tar", "-xf", archive, "-C", unfinished).CombinedOutput(); err != nil {
+		return fmt.Errorf("tar: %w: %s", err, out)
 	}
 	if err := os.Rename(unfinished, dir); err != nil {
 		if _, statErr := os.Stat(dir); statErr != nil {

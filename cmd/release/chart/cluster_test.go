@@ -35,7 +35,7 @@ func TestRealCluster(t *testing.T) {
 	})
 	t.Run("from the previous release", func(t *testing.T) {
 		k, old := newKubelet(t, c, "previous"), t.TempDir()
-		unpack := exec.CommandContext(t.Context(), "sh", "-c", `git archive 80c86c54 . | tar -xC "$0"`, old)
+		unpack := exec.CommandContext(t.Context(), "sh", "-c", `git archive f577c682 . | tar -xC "$0"`, old)
 		if out, err := unpack.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
