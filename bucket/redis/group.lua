@@ -17,7 +17,7 @@
 --   b@, b@N, e@S, i@  reservations, described where their code begins
 --
 -- ARGV has:
---   1. The action: take, look, debit, give, refund, book, reset or read.
+--   1. The action: take, look, debit, cancel, give, refund, book, reset or read.
 --   2. The instant, or 0 for the server's time. With an explicit instant, the key gets no expiry.
 --   3. The number of limits.
 --   4. For each limit its tag, algorithm and cost (-1: skipped, as in bucket.Skipping), and its parameters:
@@ -30,6 +30,7 @@
 --   5. The arguments of the action:
 --        debit   client, operation number, the number up to which the client will not retry
 --        take    as for debit, then the chunk's lifetime (0: spent at once) and the hold time
+--        cancel  as for debit, then the time since the take was sent
 --        give    instant of the take, its chunk's lifetime, its hold time
 --        refund  time since the charge (0: just now), idempotency key or "", how long that is remembered
 --        book    verb (ask, settle, charge or drop), reservation and attempt number in 16 hex digits,
@@ -852,7 +853,8 @@ local chunk, hold = 0, 0
 local client, op, op_floor, taken_at -- op is a string
 local booking -- the reservation update
 local once -- the idempotency key of a refund, and how long it is remembered
-if action == "take" or action == "debit" then
+local cancels = action == "cancel"
+if action == "take" or action == "debit" or cancels then
 	client, op, op_floor = "@" .. next_arg(), next_arg(), number()
 	if action == "take" then chunk, hold = number(), number() end
 	if client == "@" then client = nil else fields[n + 6] = client end
@@ -899,7 +901,7 @@ for i = 1, n do
 end
 
 -- A client's field has the time of its last write, the number up to which all operations are applied,
--- and the applied numbers above that, each between spaces.
+-- and the applied numbers above that, each between spaces. A cancelled number is there twice.
 local done, list = 0, " "
 if client and stored[n + 6] then
 	local up_to, rest = match(stored[n + 6], "^%S+ (%S+)( .*)$")
@@ -907,6 +909,18 @@ if client and stored[n + 6] then
 end
 local duplicate = client and (tonumber(op) <= done or string.find(list, " " .. op .. " ", 1, true))
 if duplicate and action == "take" then return {-2, now} end
+-- A cancellation is the release of a hold. It returns nothing unless the take is applied and not yet cancelled.
+if cancels then
+	action, hold, taken_at = "give", 1, now - number()
+	local twice = " " .. op .. " " .. op .. " "
+	local applied = 0
+	if not duplicate then
+		list = list .. sub(twice, 2)
+	elseif tonumber(op) > done and not string.find(list, twice, 1, true) then
+		list, applied = string.gsub(list, " " .. op .. " ", twice, 1)
+	end
+	for i = 1, n do limits[i].cost = limits[i].cost * applied end
+end
 -- Only checks apply their limits. Returns and debits may name obsolete limits, so they use the stored
 -- ones. A settlement without a reservation counts as a check, unless it has no limits.
 local checks = not (action == "debit" or action == "give" or action == "reset" or
@@ -1761,7 +1775,7 @@ end
 local booking_updates = {} -- written even if the limits are not
 if reserved then reserved.append(booking_updates) end
 local min_expiry = tonumber(stored[2] or "0")
-local new_min_expiry = max(min_expiry, final * SECOND, action == "debit" and now + DEBIT_TTL or 0)
+local new_min_expiry = max(min_expiry, final * SECOND, (action == "debit" or cancels) and now + DEBIT_TTL or 0)
 if new_min_expiry > min_expiry then
 	updates[#updates + 1], updates[#updates + 2] = "u@", format("%.0f", new_min_expiry)
 end
@@ -1771,7 +1785,7 @@ local counted = (checks or not stored[1]) and n or missing and 0 or count
 if counted ~= count then updates[#updates + 1], updates[#updates + 2] = "n@", counted end
 -- Write only if something has changed. A group that needs no storage is deleted.
 if action == "take" and admits == 1 and spends or stored[1] and changed and checks or
-	action == "debit" and spends and not duplicate or
+	action == "debit" and spends and not duplicate or cancels or
 	(action == "give" or action == "refund") and stored[1] or cleared or hold_expired or
 	booked and (once or admits == 1) then
 	if ttl == 0 then

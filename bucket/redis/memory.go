@@ -77,7 +77,7 @@ func (g *groupState) refills(i int) bool {
 // appliedOps records one client's applied operations: all numbers up to floor, and those in above.
 type appliedOps struct {
 	floor uint64
-	above []uint64
+	above []uint64 // a cancelled number is there twice
 }
 
 // Ask applies a at the Unix time now. The only possible error is ErrDone.
@@ -100,6 +100,9 @@ func (m *Memory) Ask(now bucket.Instant, a *Ask) (r Reply, err error) {
 		}
 	}
 	g := m.group(a, now)
+	if a.Do == Cancel {
+		a = g.cancel(now, a)
+	}
 	duplicate := a.Op.Asker != "" && (a.Do == Take || a.Do == Debit) && g.isApplied(&a.Op)
 	if duplicate && a.Do == Take {
 		return r, ErrDone
@@ -357,7 +360,7 @@ func (m *Memory) group(a *Ask, now bucket.Instant) *groupState {
 	}
 	// Such a settlement counts as a check.
 	isCharge := a.Booking.Verb == booking.Settle && (a.Booking.Charge || g.reservations[a.Booking.Number] == nil)
-	if a.Do != Debit && a.Do != Give && (a.Do != Book || a.isConditional() || isCharge) &&
+	if a.Do != Debit && a.Do != Give && a.Do != Cancel && (a.Do != Book || a.isConditional() || isCharge) &&
 		!slices.Equal(g.Limits, a.Limits) {
 		g.prepare(now, &Ask{Do: Book}) // refund under the limits that were charged
 		if a.Do == Book && a.Booking.Verb == booking.Settle {
@@ -431,6 +434,29 @@ func (g *groupState) resumeDraining(now bucket.Instant, id uint64) {
 		g.Limits, g.pasts = limits, nil
 	}
 	g.undo = nil
+}
+
+// cancel marks the take of a Cancel as cancelled, and returns the Give that undoes what it has consumed.
+func (g *groupState) cancel(now bucket.Instant, a *Ask) *Ask {
+	give := *a
+	give.Do = Give
+	give.Hold = time.Microsecond
+	give.Taken = now - bucket.Instant(a.agoMicros())*bucket.Instant(time.Microsecond)
+	marks := 0
+	if d := g.clients[a.Op.Asker]; d != nil {
+		for _, number := range d.above {
+			if number == a.Op.Number {
+				marks++
+			}
+		}
+	}
+	if marks != 1 {
+		give.Costs = make([]int64, len(a.Costs))
+	}
+	for range 2 - marks {
+		g.markApplied(&a.Op)
+	}
+	return &give
 }
 
 func (g *groupState) isApplied(op *Op) bool {

@@ -38,6 +38,9 @@ const (
 	Give Do = "give"
 	// Refund refunds spent tokens, as bucket.Group.RefundTaken does, and then acts as Look.
 	Refund Do = "refund"
+	// Cancel undoes the Take with the same Op, which was sent Ask.Ago earlier. If that has not arrived, it will
+	// be rejected. Cancel is idempotent, and has no decision.
+	Cancel Do = "cancel"
 	// Book applies Ask.Booking to a reservation. Bookings are idempotent and may arrive in any
 	// order.
 	Book Do = "book"
@@ -153,10 +156,13 @@ func (a *Ask) appendArgs(args []string, unix, at int64) []string {
 		}
 	}
 	switch a.Do {
-	case Take, Debit:
+	case Take, Debit, Cancel:
 		args = append(args, a.Op.Asker, strconv.FormatUint(a.Op.Number, 10), strconv.FormatUint(a.Op.Floor, 10))
 		if a.Do == Take {
 			args = append(args, number(a.Chunk.Microseconds()), number(a.Hold.Microseconds()))
+		}
+		if a.Do == Cancel {
+			args = append(args, number(a.agoMicros()))
 		}
 	case Refund:
 		args = append(args, number(a.agoMicros()), optionalNumber(a.Once), number(booking.IDWindow.Microseconds()))
@@ -300,7 +306,7 @@ func (a *Ask) Read(reply []int64) (r Reply, err error) {
 	case a.Do == Reset:
 		r.Cleared = reply[0] == 1
 		return r, nil
-	case a.Do == Debit || a.Do == Give: // the states are not needed, and may belong to other limits
+	case a.Do == Debit || a.Do == Give || a.Do == Cancel: // the states are not needed, and may belong to other limits
 		return r, nil
 	case a.Do == Book && !a.isConditional():
 		r.Decision.Allowed = true

@@ -29,6 +29,8 @@ type Inspection struct {
 	// OtherSecrets is the number of other secrets with which clusters have used the server within an
 	// hour. Those clusters count separately. It is 0 unless Announce was called.
 	OtherSecrets int `json:"other_secrets,omitempty"`
+	// AwaitedReplicas is the wait_replicas that the latest checks have failed to reach, or 0.
+	AwaitedReplicas int `json:"awaited_replicas,omitempty"`
 	// InfoError is set if the INFO command failed. The fields below come from INFO.
 	InfoError string `json:"info_error,omitempty"`
 	// Process is the server's run_id, which identifies it under any address. For a cluster it is
@@ -117,6 +119,7 @@ func (e *endpoint) inspectOpen(ctx context.Context) (found Inspection, err error
 		e.noteFailure(c, err)
 		return found, err
 	}
+	found.AwaitedReplicas = e.replicas.missing()
 	found.OtherSecrets = e.announce(ctx)
 	if _, isProxy := (*c).(proxyClient); isProxy {
 		found.InfoError = "it is a proxy"

@@ -324,6 +324,10 @@ func TestReplicas(t *testing.T) {
 	if k := strict.KindOf(err); k != strict.Replicas && k != strict.Timeout || errors.Is(err, redis.ErrNotDone) {
 		t.Errorf("two replicas of one: %v, %v", k, err)
 	}
+	within(t, "a finding", func() bool {
+		take(4, 2, 200*time.Millisecond)
+		return c.Inspect(t.Context())[0].AwaitedReplicas == 2
+	})
 	for range 10 {
 		take(5, 2, 8*time.Millisecond)
 	}

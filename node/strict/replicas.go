@@ -63,7 +63,13 @@ func (e *endpoint) evalAndWait(
 	acks, err := d.Do(waitCtx, wait).AsInt64()
 	enough := err == nil && acks >= int64(a.Replicas)
 	// An idle Redis notices the timeout of WAIT late, so waitCtx enforces it.
-	e.replicas.record(a.Replicas, enough, timeout)
+	switch changed := e.replicas.record(a.Replicas, enough, timeout); {
+	case changed && enough:
+		e.log.Info("redis has enough replicas again", "wait_replicas", a.Replicas)
+	case changed:
+		e.log.Warn("too few redis replicas acknowledge writes: limits with wait_replicas use their fallbacks; "+
+			"start the replicas, or lower wait_replicas", "policy", a.Policy, "wait_replicas", a.Replicas)
+	}
 	if !enough {
 		return nil, fmt.Errorf("%w: %d of %d", errReplicas, acks, a.Replicas)
 	}

@@ -79,16 +79,33 @@ func (m *replicaTracker) timeout(replicas int, available time.Duration) time.Dur
 	return available
 }
 
-// record stores whether the given number of replicas acknowledged a call.
-func (m *replicaTracker) record(replicas int, acked bool, waited time.Duration) {
+// record stores whether the given number of replicas acknowledged a call, and reports whether that is a change.
+func (m *replicaTracker) record(replicas int, acked bool, waited time.Duration) (changed bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	_, wasMissing := m.since[replicas]
 	if acked {
 		delete(m.since, replicas)
-	} else if _, known := m.since[replicas]; !known && waited > shortTimeout {
-		if m.since == nil {
-			m.since = make(map[int]time.Time)
-		}
-		m.since[replicas] = time.Now()
+		return wasMissing
 	}
+	if wasMissing || waited <= shortTimeout {
+		return false
+	}
+	if m.since == nil {
+		m.since = make(map[int]time.Time)
+	}
+	m.since[replicas] = time.Now()
+	return true
+}
+
+// missing returns the highest number of replicas that calls of the last minute still wait for in vain, or 0.
+func (m *replicaTracker) missing() (replicas int) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for wanted, since := range m.since {
+		if time.Since(since) < time.Minute {
+			replicas = max(replicas, wanted)
+		}
+	}
+	return replicas
 }

@@ -158,6 +158,11 @@ func (f *findings) checkRedis(node string, r strict.Inspection) {
 		add(Note, fmt.Sprintf("does not report whether it evicts keys (%s)", r.InfoError),
 			"Allow its user to run INFO, or check manually that maxmemory-policy is noeviction.")
 	}
+	if r.AwaitedReplicas > 0 {
+		add(Problem,
+			fmt.Sprintf("has too few replicas in sync for wait_replicas: %d, so fallbacks decide those limits", r.AwaitedReplicas),
+			"Start its replicas, or lower wait_replicas.")
+	}
 	if r.OtherSecrets > 0 {
 		add(Note, "was also used by a cluster with another secret in the last hour, which counts its strict limits separately",
 			"If the clusters should share a quota, as regions do, give them the same --secret-file.")

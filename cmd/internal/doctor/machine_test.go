@@ -42,6 +42,7 @@ func TestOfMachine(t *testing.T) {
 		"read-only":         {disk(Directory{Error: "read-only"}), "problem disk: (read-only)"},
 		"replica":           {redis(strict.Inspection{Error: "READONLY", Kind: "readonly"}), "problem redis: at the master"},
 		"Redis is full":     {redis(strict.Inspection{MemoryShare: 0.95}), "warning redis: maxmemory"},
+		"replica is away":   {redis(strict.Inspection{AwaitedReplicas: 1}), "problem redis: wait_replicas"},
 		"no INFO":           {redis(strict.Inspection{InfoError: "NOPERM"}), "note redis: INFO"},
 		"clock of Redis":    {redis(strict.Inspection{Ahead: -2 * time.Second}), "warning clocks: 2.0 s behind"},
 		"one seed is gone":  {seeds(good, gossip.Answer{Outcome: gossip.Unresolved, Detail: "lookup b: no such host"}), "warning seeds: (no such host)"},

@@ -114,12 +114,12 @@ func TestLateAttempt(t *testing.T) {
 		return e.Owner.Apply(&c, l.Partition, l.Plan.Group, table.Asker{}, e.cl.Now()).Status
 	}
 	l.sent = 2
-	e.confirm(l, false)
+	e.confirm(l, false, false)
 	if got := arrive(); got != transport.Gone || remaining(t, e, "tokens", "a") != 100 {
 		t.Errorf("the late message has status %v, and leaves %d", got, remaining(t, e, "tokens", "a"))
 	}
 	l.sent, l.booking.Try = 1, 3
-	e.confirm(l, false)
+	e.confirm(l, false, false)
 	if got := arrive(); got != transport.Decided {
 		t.Errorf("status %v: an attempt was dropped although the owner had denied its only message", got)
 	}

@@ -23,7 +23,7 @@ type Call struct {
 	Completed func(*Call)
 	// Answer is valid once the call is complete.
 	Answer transport.Answer
-	// Late is set if the check was sent, but expired or was abandoned before its answer arrived.
+	// Late is set if the check was sent, and it is not yet known whether it was decided.
 	Late *Late
 
 	done  chan struct{} // receives one value on completion

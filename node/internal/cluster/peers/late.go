@@ -19,9 +19,9 @@ type Late struct {
 
 const (
 	// lateTimeout is how long a late answer is awaited.
-	lateTimeout = 5 * time.Second
+	lateTimeout = 30 * time.Second
 	// maxLate limits the late answers that are awaited from one peer.
-	maxLate = 1 << 14
+	maxLate = maxWaiting
 )
 
 // Then calls do once with the answer: at once if it has arrived, and otherwise when it does. If it
@@ -34,6 +34,13 @@ func (l *Late) Then(do func(transport.Answer)) {
 	if answer != nil {
 		do(*answer)
 	}
+}
+
+// Arrived returns the answer, or nil if it is still awaited.
+func (l *Late) Arrived() *transport.Answer {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.answer
 }
 
 func (l *Late) deliver(a transport.Answer) {
@@ -60,13 +67,14 @@ type lateCall struct {
 // awaitLateLocked sets c.Late and registers it for the answer. The call must still be in its slot.
 func (p *Peer) awaitLateLocked(c *Call) {
 	l := &p.late
+	c.Late = &Late{Begun: c.Begun}
 	if len(l.byNumber) >= maxLate {
+		c.Late.answer = &transport.Answer{Status: transport.Unreachable}
 		return
 	}
 	if l.byNumber == nil {
 		l.byNumber = make(map[uint64]lateCall)
 	}
-	c.Late = &Late{Begun: c.Begun}
 	l.byNumber[p.numberLocked(c.index)] = lateCall{c.Late, p.set.elapsed() + lateTimeout}
 	if l.expiry == nil {
 		l.expiry = time.AfterFunc(lateTimeout, p.expireLate)
@@ -87,7 +95,7 @@ func (p *Peer) expireLate() {
 	}
 	l.expiry = nil
 	if len(l.byNumber) > 0 {
-		l.expiry = time.AfterFunc(lateTimeout/4, p.expireLate)
+		l.expiry = time.AfterFunc(time.Second, p.expireLate)
 	}
 	p.mu.Unlock()
 	failLate(lost)

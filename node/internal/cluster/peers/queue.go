@@ -92,9 +92,6 @@ func (p *Peer) expire(now time.Duration, expired []*Call) []*Call {
 			return false
 		}
 		p.noteTimeoutLocked(now)
-		if c.sent {
-			p.awaitLateLocked(c)
-		}
 		return true
 	}, expired)
 	p.compactLocked(0) // fill does not compact the queue while the peer is stalled
@@ -121,7 +118,8 @@ func (p *Peer) takeAllLocked() []*Call {
 	return taken
 }
 
-// takeIfLocked removes the calls for which want is true, and appends them to taken.
+// takeIfLocked removes the calls for which want is true, and appends them to taken. The answers
+// to those that were sent are still awaited, because the peer may charge them.
 func (p *Peer) takeIfLocked(want func(*Call) bool, taken []*Call) []*Call {
 	for i, c := range p.queue {
 		if c != nil && want(c) {
@@ -130,6 +128,7 @@ func (p *Peer) takeIfLocked(want func(*Call) bool, taken []*Call) []*Call {
 	}
 	for i := range p.slots {
 		if c := p.slots[i].call; c != nil && want(c) {
+			p.awaitLateLocked(c)
 			taken = append(taken, p.takeSlotLocked(i))
 		}
 	}

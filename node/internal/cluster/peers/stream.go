@@ -151,11 +151,16 @@ func (p *Peer) receive(s transport.Stream) error {
 			if index >= uint64(len(p.slots)) {
 				continue
 			}
+			// A relay that has given up says so at once, and passes the owner's answer on later.
+			isInterim := a.Status == transport.Unreachable
 			if s := &p.slots[index]; s.call != nil && s.generation == uint32(a.Number>>generationShift) {
+				if isInterim {
+					p.awaitLateLocked(s.call)
+				}
 				c := p.takeSlotLocked(int(index))
 				c.Answer = *a
 				done = append(done, c)
-			} else if c, ok := p.late.byNumber[a.Number]; ok {
+			} else if c, ok := p.late.byNumber[a.Number]; ok && !isInterim {
 				delete(p.late.byNumber, a.Number)
 				late, lateAnswers = append(late, c.Late), append(lateAnswers, *a)
 			}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/engine/reversals"
 	"github.com/drossel-dev/drossel/node/ownership"
 	"github.com/drossel-dev/drossel/transport"
 )
@@ -200,6 +201,11 @@ func (s *stream) apply(
 	who := table.Asker{Name: s.from.ID, Leases: c.Leases, Demand: c.Demand}
 	a, returned = s.owner.TryApply(c, part, g, who, now, mayWait)
 	a.Number = c.Number
+	if a.Life > 0 { // the cost is held
+		g.Pin()
+		charge := reversals.Charge{ID: c.ID, Group: g, Cost: c.Cost, Each: c.Costs, At: s.owner.cl.Elapsed()}
+		s.owner.holds.add(c.Hold, openHold{Charge: charge, expires: now + bucket.Instant(a.Life)})
+	}
 	return a, returned
 }
 
@@ -209,7 +215,7 @@ func (s *stream) onHoldEnds(frame []byte) error {
 	}
 	now := s.owner.cl.Now()
 	for _, end := range s.holds.Ends {
-		s.owner.EndHold(s.owner.cl.PartitionOf(end.ID), end, now)
+		s.owner.EndForwardedHold(end, now)
 	}
 	return nil
 }

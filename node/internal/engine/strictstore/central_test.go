@@ -254,13 +254,36 @@ func TestDropped(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		s.set(slow)
 		time.AfterFunc(time.Millisecond, cancel)
-		if _, err := c.Decide(ctx, l, request(5)); !errors.Is(err, context.Canceled) || c.OpenRequests() != 0 {
+		_, err := c.Decide(ctx, l, request(5))
+		s.set(works)
+		settled(t, c)
+		if !errors.Is(err, context.Canceled) || c.OpenRequests() != 0 {
 			t.Errorf("%v, %d open", err, c.OpenRequests())
 		}
 		impatient := request(5)
 		impatient.Timeout = 0
 		if s.calls(); unanswered(t, c, l, impatient) == nil || s.calls() != 0 {
 			t.Error("the store is asked though there is no time")
+		}
+	})
+}
+
+// A dropped request is refunded once, although the store applies its cancellation many times.
+func TestDroppedAfterItWasApplied(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, s := run(t)
+		l := limitsOf(policy.Strictness{}, perYear(100, 1))
+		decide(t, c, l, request(40))
+		s.set(losesAnswers)
+		for _, cost := range []int64{5, 50, 50} { // the last does not fit
+			c.Drop(unanswered(t, c, l, request(cost)))
+		}
+		time.Sleep(10 * time.Second)
+		s.set(works)
+		time.Sleep(2 * time.Second)
+		settled(t, c)
+		if left := remaining(t, s, l); left != 60 || c.Lost() != 0 {
+			t.Errorf("%d are left and %d lost, want 60 and 0", left, c.Lost())
 		}
 	})
 }
@@ -292,9 +315,9 @@ func TestBacklogIsBounded(t *testing.T) {
 		l := limitsOf(policy.Strictness{}, perYear(10_000, 1))
 		s.set(slow)
 		for range maxUnanswered + 10 {
-			c.Charge(&Unanswered{l, shard{key, l.all}, c.requests.begin(key).Number}, []int64{1})
+			c.Charge(&Unanswered{limits: l, shard: shard{key, l.all}, costs: []int64{1}, number: c.requests.begin(key).Number}, []int64{1})
 		}
-		if open := c.OpenRequests(); open != maxUnanswered {
+		if open := c.OpenRequests() - int(c.cancellations.pending.Load()); open != maxUnanswered {
 			t.Errorf("%d requests open, want %d", open, maxUnanswered)
 		}
 		c.backlog.groups.Add(arrears.MaxRates)
