@@ -17,8 +17,9 @@ type interval struct {
 	journal     *journal // nil until something is written
 	prevJournal *journal // the previous interval's journal, to which a caller of Sync may have written
 
-	counters []*counter
-	sums     map[Series]*counter // the counters that aggregate, as opposed to single events
+	counters  []*counter
+	journaled int                 // how many of the first counters the journal has
+	sums      map[Series]*counter // the counters that aggregate, as opposed to single events
 
 	credit  map[measure]int64 // total credit granted to counters
 	ceiling map[measure]int64 // upper bound on credit, as recorded in the journal
@@ -80,7 +81,7 @@ func (iv *interval) counterFor(u Use) *counter {
 		return c
 	}
 	u.Amount = 0
-	c := &counter{Use: u}
+	c := &counter{Use: u, index: len(iv.counters)}
 	iv.counters = append(iv.counters, c)
 	if summed {
 		iv.sums[u.Series] = c
@@ -88,10 +89,23 @@ func (iv *interval) counterFor(u Use) *counter {
 	return c
 }
 
+// add counts uses that are in the journal. Their counters go first, in the journal's order, because the
+// index is part of an event's ID. Otherwise a snapshot of the disk would repeat events under new IDs.
 func (iv *interval) add(uses []Use) {
 	for _, u := range uses {
-		iv.counterFor(u).Amount += u.Amount
+		c := iv.counterFor(u)
+		c.Amount += u.Amount
+		if c.index >= iv.journaled {
+			iv.place(iv.counters[iv.journaled], c.index)
+			iv.place(c, iv.journaled)
+			iv.journaled++
+		}
 	}
+}
+
+func (iv *interval) place(c *counter, index int) {
+	c.index = index
+	iv.counters[index] = c
 }
 
 func (iv *interval) eventCount() int { return len(iv.counters) + len(iv.lost) }
