@@ -62,7 +62,10 @@ func (s *Store) repairJournals() error {
 	}
 	for _, n := range numbers {
 		name := s.journalPath(n)
-		validBytes, size, err := readJournal(name, func(node.Batch) error { return nil })
+		validBytes, size, err := readJournal(name, func(b node.Batch) error {
+			s.dates.add(b.Wall)
+			return nil
+		})
 		var corrupt *corruptError
 		switch {
 		case err == nil:
@@ -142,18 +145,22 @@ func (s *Store) Batches(fn func(node.Batch) error) error {
 	return nil
 }
 
-// KeepBatches appends batches to the journal and syncs it. compact reports whether the journals
-// have grown so much that the caller should replace them with KeepAllBatches.
+// KeepBatches appends batches to the journal and syncs it. compact reports whether the caller should
+// replace the journals with KeepAllBatches, because they have grown or the wall clock was set back.
 func (s *Store) KeepBatches(batches []node.Batch) (compact bool, err error) {
 	var encoded []byte
+	var dates batchDates
 	for i := range batches {
 		encoded = appendBatch(encoded, &batches[i])
+		dates.add(batches[i].Wall)
 	}
 	due := false
 	err = s.writeLocked(&s.journalMu, writeLimit, func() error {
+		s.dates.beginWrite()
+		s.dates.add(dates.newest)
 		err := s.appendJournal(encoded)
 		j := &s.journal
-		due = j.bytes+j.olderBytes > max(minCompactBytes, compactFactor*j.initialBytes)
+		due = s.dates.misordered || j.bytes+j.olderBytes > max(minCompactBytes, compactFactor*j.initialBytes)
 		return err
 	})
 	if err != nil {
@@ -184,6 +191,7 @@ func (s *Store) appendJournal(b []byte) error {
 func (s *Store) startJournal(all *snapshot) error {
 	name := s.journalPath(s.lastJournal + 1)
 	size := int64(journalHeaderBytes)
+	var dates batchDates
 	err := writeFile(name, func(w io.Writer) error {
 		if _, err := w.Write(append([]byte(journalMagic), journalVersion)); err != nil || all == nil {
 			return err
@@ -193,6 +201,7 @@ func (s *Store) startJournal(all *snapshot) error {
 			if !ok {
 				return err
 			}
+			dates.add(batch.Wall)
 			b := appendBatch(nil, &batch)
 			size += int64(len(b))
 			if _, err := w.Write(b); err != nil {
@@ -209,6 +218,9 @@ func (s *Store) startJournal(all *snapshot) error {
 	}
 	if s.journal.file != nil {
 		err = s.journal.file.Close()
+	}
+	if all != nil {
+		s.dates = dates
 	}
 	s.lastJournal++
 	s.journal = journal{f, size, size, s.journal.olderBytes + s.journal.bytes}

@@ -34,6 +34,7 @@ type Store struct {
 	journalMu   sync.Mutex // guards the fields below
 	lastJournal uint64     // the highest journal number in use
 	journal     journal
+	dates       batchDates
 }
 
 // Names of the bbolt buckets.
