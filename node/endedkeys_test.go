@@ -163,3 +163,31 @@ func TestActingReachesOnlyTheCustomer(t *testing.T) {
 		}
 	}
 }
+
+func TestRepeatedRotationKeepsTheExpiry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := start(t, Config{Policies: set(t, endedKeysText)})
+		for _, expiry := range []time.Time{{}, time.Now().Add(1000 * time.Hour)} {
+			hash := policy.HashKey(issueKey(t, n, policy.APIKey{Tenant: "expires soon", ExpiresAt: expiry}))
+			rotate := func(grace time.Duration, want time.Time) {
+				t.Helper()
+				if _, r := n.Customers().RotateKey(t.Context(), hash, grace); r.Err != nil || !r.Key.ExpiresAt.Equal(want) {
+					t.Errorf("got %+v, want the expiry %v", r, want)
+				}
+			}
+			end := time.Now().Add(time.Hour)
+			for range 3 {
+				rotate(time.Hour, expiry)
+				time.Sleep(time.Second)
+			}
+			old := n.Customers().UpdateKeys(t.Context(), policy.APIKeyChange{Hash: hash, Name: new("old")})[0].Key
+			if !old.ExpiresAt.Equal(end) {
+				t.Errorf("the grace period ends at %v, want %v", old.ExpiresAt, end)
+			}
+			n.SetAPIKeys(t.Context(), []policy.APIKey{old})
+			rotate(time.Minute, expiry)
+			n.Customers().UpdateKeys(t.Context(), policy.APIKeyChange{Hash: hash, ExpiresAt: &end})
+			rotate(0, end)
+		}
+	})
+}

@@ -31,6 +31,13 @@ func (a *APIKeys) Generate(ctx context.Context, k policy.APIKey) (secret string,
 
 // Update changes some fields of stored API keys. It never restores a key that is revoked meanwhile.
 func (a *APIKeys) Update(ctx context.Context, changes []policy.APIKeyChange) []policy.APIKeyResult {
+	return a.update(ctx, changes, keepRotation)
+}
+
+// update is Update. mark returns the text to store, given the former and the changed one.
+func (a *APIKeys) update(
+	ctx context.Context, changes []policy.APIKeyChange, mark func(was, text string) string,
+) []policy.APIKeyResult {
 	policies := a.rules.Load().Policies
 	results := make([]policy.APIKeyResult, len(changes))
 	ids := make([]bucket.ID, len(changes))
@@ -49,7 +56,8 @@ func (a *APIKeys) Update(ctx context.Context, changes []policy.APIKeyChange) []p
 			return "", err
 		}
 		results[i].Key = changes[i].Apply(*was)
-		return a.encode(ids[i], &results[i].Key)
+		changed, err := a.encode(ids[i], &results[i].Key)
+		return mark(text, changed), err
 	})
 	records, unchanged := make([]audit.Record, len(ids)), make([]bool, len(ids))
 	for i := range results {
