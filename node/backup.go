@@ -28,13 +28,15 @@ func (n *Node) wireBackup() error {
 		Audit: n.audit, Policies: n.policySync, Tokens: n.tokens, Breakers: n.breakers,
 		Owned: n.engine.Owner.Table, ReadComplete: n.parts.ReadComplete, History: n.history,
 	})
-	if s, ok := n.cfg.Store.(restoredStore); ok {
-		return s.CheckOrigin(n.cl.Partitions, n.cl.Secrets.Fingerprint)
+	for _, store := range []any{n.cfg.Store, n.cfg.Groups} {
+		if s, ok := store.(originStore); ok {
+			return s.CheckOrigin(n.cl.Partitions, n.cl.Secrets.Fingerprint)
+		}
 	}
 	return nil
 }
 
-// A restoredStore is a Store that can tell whether a node would find the keys of a restored backup.
-type restoredStore interface {
+// An originStore can tell whether a node would find the keys of its data.
+type originStore interface {
 	CheckOrigin(partitions int, fingerprint string) error
 }

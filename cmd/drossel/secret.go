@@ -57,6 +57,7 @@ must run a version that has this command.`,
 		addJSON(sub)
 		cmd.AddCommand(sub)
 	}
+	cmd.AddCommand(secretAdoptCommand())
 	return cmd
 }
 

@@ -37,6 +37,8 @@ type exportHeader struct {
 	RawTexts bool `json:"raw_texts,omitempty"`
 	// NeedsTokens is set if the node required access tokens, even if it has lost them.
 	NeedsTokens bool `json:"needs_tokens,omitempty"`
+	// Origin is nil in a backup, whose summary has it, and for data of older releases.
+	Origin *Origin `json:"origin,omitempty"`
 	Summary
 }
 
@@ -101,7 +103,7 @@ func Export(dir string, w io.Writer) (sum Summary, err error) {
 	}
 	h := exportHeader{
 		Drossel: firstStateVersion + int(sum.ClusterVersion), Exported: time.Now().UTC(),
-		RawTexts: true, NeedsTokens: s.hasMarker(tokensRequiredFile), Summary: sum,
+		RawTexts: true, NeedsTokens: s.hasMarker(tokensRequiredFile), Origin: s.exportedOrigin(), Summary: sum,
 	}
 	err = addFile(stateHeader, func(w io.Writer) error { return json.NewEncoder(w).Encode(h) })
 	if err == nil {

@@ -55,7 +55,7 @@ func Import(r io.Reader, dir string, log *slog.Logger) (sum Summary, err error) 
 	if err != nil {
 		return sum, err
 	}
-	err = s.importOrigin(h.Backup)
+	err = s.importOrigin(&h)
 	if err == nil {
 		err = s.importVersion(&h)
 	}

@@ -26,8 +26,11 @@ func (o *Options) sealingSecret(dir string) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		stable := set.BucketIDs() // a rotation keeps it
-		return stable[:], nil
+		// Anybody can derive the key in a file from drossel secret adopt.
+		if !set.SameCluster(secret.OfLabel(o.node.Label)) && !set.SameCluster(secret.OfLabel(DefaultClusterName)) {
+			stable := set.BucketIDs() // a rotation keeps it
+			return stable[:], nil
+		}
 	}
 	file := filepath.Join(dir, "ids.key")
 	if dir != "" {

@@ -16,6 +16,9 @@ import (
 	"github.com/drossel-dev/drossel/node/secret"
 )
 
+// DefaultClusterName is the default of --cluster-name.
+const DefaultClusterName = "drossel"
+
 // Options holds the flags of drossel serve. Call AddFlags and parse the command line, then call
 // either Run or Examine, once.
 type Options struct {
@@ -53,7 +56,7 @@ func (o *Options) AddFlags(cmd *cobra.Command) {
 	flags.StringVar(&o.node.Name, "name", "",
 		"unique, stable `ID` of this node (default: the name stored in --data-dir, else HOSTNAME:GOSSIP-PORT, or "+
 			"IP:GOSSIP-PORT on loopback)")
-	flags.StringVar(&o.node.Label, "cluster-name", "drossel",
+	flags.StringVar(&o.node.Label, "cluster-name", DefaultClusterName,
 		"`NAME` of the cluster; nodes with another name are rejected")
 	flags.StringVar(&o.node.Zone, "zone", "",
 		"`NAME` of this node's availability zone; its keys are replicated to another zone")
