@@ -71,6 +71,9 @@ func formatSummary(s store.Summary) string {
 	if s.Name != "" {
 		fmt.Fprintf(&b, "node      %s, in a cluster of %s\n", s.Name, strings.Join(s.Members, ", "))
 	}
+	if len(s.Awaited) > 0 {
+		fmt.Fprintf(&b, "awaits    the data of %s\n", strings.Join(s.Awaited, ", "))
+	}
 	fmt.Fprintf(&b, "cluster   version %d\n", s.ClusterVersion)
 	fmt.Fprintf(&b, "policies  %s\noverrides for %s\n",
 		english.Count(s.Editions, "revision", "revisions"), english.Count(s.Limits, "key", "keys"))
@@ -104,7 +107,7 @@ func formatSummary(s store.Summary) string {
 func warnOfMissingNodes(cmd *cobra.Command, advice string, exports ...store.Summary) {
 	if missing := store.MissingNodes(exports...); len(missing) > 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(),
-			"warning: overrides, API keys and counts that only the nodes %q have are missing: %s\n",
+			"warning: overrides, API keys, top-ups and counts that only the nodes %q have are missing: %s\n",
 			missing, advice)
 	}
 }

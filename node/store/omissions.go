@@ -40,15 +40,17 @@ func (s *Store) omissions() (all []string) {
 	return all
 }
 
-// MissingNodes returns the members that the given exports list, but for which no export is given.
+// MissingNodes returns the nodes that the given exports list or await, but for which no export is given.
 // Each key is on two nodes only, so a backup is complete only with the exports of all nodes.
 func MissingNodes(exports ...Summary) []string {
 	var missing []string
 	for _, e := range exports {
-		missing = append(missing, e.Members...)
+		missing = slices.Concat(missing, e.Members, e.Awaited)
 	}
 	slices.Sort(missing)
 	return slices.DeleteFunc(slices.Compact(missing), func(member string) bool {
-		return slices.ContainsFunc(exports, func(e Summary) bool { return e.Name == member })
+		return slices.ContainsFunc(exports, func(e Summary) bool {
+			return e.Name == member && !slices.Contains(e.Awaited, member) // an empty replacement awaits the original
+		})
 	})
 }

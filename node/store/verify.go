@@ -14,6 +14,7 @@ import (
 	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/internal/partition/custody"
 )
 
 // Summary describes the contents of a data directory or of an export.
@@ -21,6 +22,8 @@ type Summary struct {
 	// Name is the node's name, and Members are the members that it last knew.
 	Name    string   `json:"name,omitempty"`
 	Members []string `json:"members,omitempty"`
+	// Awaited names the nodes whose disks may have settings that this node was missing.
+	Awaited []string `json:"awaited,omitempty"`
 	// ClusterVersion is 0 for the data of releases that record none.
 	ClusterVersion uint32 `json:"cluster_version"`
 	// FoundedEmpty is set if the cluster was founded without data of an earlier release.
@@ -130,7 +133,10 @@ func openReadOnly(dir string) (s *Store, sum Summary, err error) {
 		}
 		if b := tx.Bucket(nodeBucket); b != nil {
 			var r node.Roster
-			defer func() { sum.Members = r.Members }()
+			defer func() {
+				sum.Members = r.Members
+				sum.Awaited = custody.AwaitedIn(r)
+			}()
 			for key, dst := range map[string]any{string(nameKey): &sum.Name, string(rosterKey): &r} {
 				if text := b.Get([]byte(key)); text != nil {
 					if err := json.Unmarshal(text, dst); err != nil {

@@ -1,0 +1,13 @@
+package custody
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/drossel-dev/drossel/node/ownership"
+)
+
+// AwaitedIn returns the nodes whose disks a stopped node was waiting for. They need not be members.
+func AwaitedIn(r ownership.Roster) []string {
+	return slices.Sorted(maps.Keys(recordOf(r, "", 0).Awaited))
+}
