@@ -118,6 +118,9 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	counter(leaseRequestsSent, s.LeaseRequestsSent)
 	counter(leaseRequestsReceived, s.LeaseRequestsReceived)
 	gauge(leasesHeld, float64(s.Purses))
+	counter(allowanceChecks, s.AllowanceChecks)
+	counter(allowanceTimeouts, s.AllowanceTimeouts)
+	counter(allowanceDenials, s.AllowanceDenials)
 
 	gauge(debtsOpen, float64(s.DebtsOpen))
 	counter(debtsSettled, s.DebtsSettled)

@@ -85,6 +85,12 @@ var (
 		"Lease requests sent to owners, including renewals, returns and retries.")
 	leaseRequestsReceived = desc("lease_requests_received_total",
 		"Lease requests received from other nodes.")
+	allowanceChecks = desc("allowance_checks_total",
+		"Checks covered by an allowance. They are included in checks_decided_total with where=lease.")
+	allowanceTimeouts = desc("allowance_recall_timeouts_total",
+		"Operations on owned keys that were decided before all holders had answered a recall.")
+	allowanceDenials = desc("allowance_recall_denials_total",
+		"Checks of owned keys that were denied only because a recall had timed out.")
 	leasesHeld = desc("lease_purses",
 		"Groups of other owners for which this node holds a lease or a deny lease.")
 )
@@ -255,6 +261,7 @@ func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 		failingClosed, missingSettings, partitionStates, handoffDuration, ownershipMessages, ownershipMessageBytes,
 		unreplicatedPartitions, snapshots, replicationLag, replicationSentBytes, replicationOutOfMemory,
 
+		allowanceChecks, allowanceTimeouts, allowanceDenials,
 		limitDenials, routeDenials, tierDenials,
 		requests, routeRequests, tierRequests, shadowDenials, limitKeys, policyDigest, policyError,
 	}

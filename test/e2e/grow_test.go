@@ -39,7 +39,7 @@ policies:
 	run(t, "secret", "adopt", unrelated).wants(t, 1, "name a new file")
 
 	secret := filepath.Join(t.TempDir(), "secret")
-	run(t, "secret", "adopt", secret).wants(t, 0)
+	run(t, "secret", "adopt", secret, "--cluster-name", t.Name()).wants(t, 0)
 	nodes := []*daemon{startSwift(t, with("--data-dir", dir, "--secret-file", secret)...)}
 	for _, name := range []string{"n2", "n3"} {
 		d = startSwift(t, with("--name", name, "--data-dir", t.TempDir(), "--secret-file", secret, "--join", nodes[0].gossip)...)

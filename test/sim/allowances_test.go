@@ -32,6 +32,8 @@ policies:
   queued: {key: [k], max_wait: 1s, limits: {requests: 6000/min}}
   api: {key: [k], limits: [{quota: 1000/year}]} # as in newBackupFleet
   busy: {key: [k], limits: {requests: 6000/min}}
+  slow: {key: [k], limits: {requests: {rate: 1/h, burst: 1000}}}
+  paced: {key: [k], limits: {requests: 60/min}}
   partner: {key: [k], pausable: true, limits: {requests: 6000/min}}
 `
 
@@ -305,8 +307,81 @@ func TestHolderOfAllowancesCrashes(t *testing.T) {
 		if d := s.ask(holders[1], "plan", "ann", policy.Request{Cost: left - size}); !d.Allowed {
 			t.Errorf("got %+v for tokens that were never promised", d)
 		}
+		var timeouts, denials uint64
+		for _, m := range s.ready() {
+			timeouts += m.Stats().AllowanceTimeouts
+			denials += m.Stats().AllowanceDenials
+		}
+		if stats := holders[1].Stats(); timeouts != 1 || denials != 1 || stats.AllowanceChecks == 0 {
+			t.Errorf("counted %d timeouts, %d denials and %d checks", timeouts, denials, stats.AllowanceChecks)
+		}
 		time.Sleep(11 * time.Second)
 		s.wantLeft(holders[1], "ann", size)
+	})
+}
+
+func TestAllowancesAreWrittenOffWithoutARecall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t, func(c *node.Config) { c.Forget = time.Hour })
+		holders := s.mustWarm("plan", "ann")
+		time.Sleep(500 * ms)
+		s.crash(holders[0].name)
+		time.Sleep(10*time.Second + 10*ms)
+		s.wantLeft(holders[1], "ann", shopQuota-warmed)
+	})
+}
+
+func TestRemainingDoesNotRise(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t, nil)
+		var customers sync.WaitGroup
+		var local atomic.Int64
+		const keys, requests = 30, 20
+		for i := range keys {
+			customers.Go(func() {
+				random, name := draw(1, "customer", i), []string{"plan", "both", "slow"}[i%3]
+				time.Sleep(time.Duration(i) * 7 * ms)
+				last, left := int64(shopQuota), int64(shopQuota)
+				for range requests {
+					cost := 1 + random.Int64N(2)
+					left -= cost
+					d := s.ask(s.ready()[random.IntN(3)], name, fmt.Sprint(i), policy.Request{Cost: cost})
+					if d.Remaining > last || d.Remaining < left || d.Remaining > left+1 {
+						t.Errorf("%s/%d: %d remaining after %d, with %d left", name, i, d.Remaining, last, left)
+					}
+					last = d.Remaining
+					if d.DecidedBy == policy.Lease {
+						local.Add(1)
+					}
+					time.Sleep(time.Second)
+				}
+			})
+		}
+		customers.Wait()
+		if local.Load() < keys*requests/3 {
+			t.Errorf("only %d checks used an allowance", local.Load())
+		}
+	})
+}
+
+// A customer who stays just below the rate always finds a full bucket, however late the reports are.
+func TestAllowancesRefillOnTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t, nil)
+		local := 0
+		for i := range 18 {
+			d := s.ask(s.ready()[i%3], "paced", "ann", policy.Request{})
+			if d.Remaining != 59 {
+				t.Errorf("request %d: %+v", i, d)
+			}
+			if d.DecidedBy == policy.Lease {
+				local++
+			}
+			time.Sleep(1020 * ms)
+		}
+		if local < 8 {
+			t.Errorf("only %d checks used an allowance", local)
+		}
 	})
 }
 

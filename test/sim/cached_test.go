@@ -43,7 +43,7 @@ var cachedAnswers = []cachedAnswer{
 		only: []string{"suspend"}},
 	{name: "API key", policy: ample + ", pausable: true", admits: true, apiKey: true},
 	{name: "API key in an outage", policy: ample + ", consistency: direct", admits: true, apiKey: true, outage: true,
-		only: []string{"revoke", "suspend"}},
+		only: []string{"revoke", "suspend", "revoke here", "suspend here"}},
 	{name: "full share", policy: ample + ", pausable: true, consistency: direct", admits: true, outage: true,
 		only: []string{"pause"}},
 
@@ -112,6 +112,12 @@ var keyChanges = []keyChange{
 	}},
 	{name: "revoke", lags: true, apiKey: true, apply: func(ctx context.Context, k *cachedKey) error {
 		return k.other.SetAPIKeys(ctx, []policy.APIKey{{Hash: policy.HashKey(k.secret)}})[0].Err
+	}},
+	{name: "suspend here", apiKey: true, apply: func(ctx context.Context, k *cachedKey) error {
+		return k.asked.Customers().Change(ctx, policy.CustomerChange{ID: k.user, Suspended: new(true)})[0].Err
+	}},
+	{name: "revoke here", apiKey: true, apply: func(ctx context.Context, k *cachedKey) error {
+		return k.asked.SetAPIKeys(ctx, []policy.APIKey{{Hash: policy.HashKey(k.secret)}})[0].Err
 	}},
 }
 

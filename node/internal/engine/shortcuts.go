@@ -25,6 +25,10 @@ func (k *key) mayUseAllowance() bool {
 	return k.wantsLease && k.Plan.Floors != nil && k.booking == nil && len(k.Each) == 0 && !k.shadow
 }
 
+func (k *key) allowanceTerms() allowance.Terms {
+	return allowance.Terms{Group: k.Plan.Group, Floors: k.Plan.Floors}
+}
+
 // mayRepeatDenial reports whether an earlier denial can answer the operation. A request with an ID may
 // have been admitted before, which only the owner knows.
 func (k *key) mayRepeatDenial() bool {
@@ -45,7 +49,7 @@ func (s *Shortcuts) ask(k *key, owner *peers.Peer, now bucket.Instant, d *policy
 	if owner == nil || !k.mayUseAllowance() {
 		return
 	}
-	a, limit, held := s.Allowances.Take(owner.Member.ID, k.ID, k.Plan.Group, k.Cost, now)
+	a, limit, held := s.Allowances.Take(owner.Member.ID, k.ID, k.allowanceTerms(), k.Cost, now)
 	if !a.Allowed {
 		return
 	}
@@ -68,8 +72,7 @@ func (s *Shortcuts) learn(k *key, owner string, a *transport.Answer) {
 	case !a.Decision.Allowed:
 		s.learnDenial(k, a.Decision, limit)
 	case k.mayUseAllowance() && !a.Offer:
-		terms := allowance.Terms{Group: k.Plan.Group, Floors: k.Plan.Floors}
-		s.Allowances.Want(owner, k.ID, terms, k.Cost, limit, a.Decision.Remaining)
+		s.Allowances.Want(owner, k.ID, k.allowanceTerms(), k.Cost, limit, a.Decision.Remaining)
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 type account struct {
 	owner string
 	keys  *atomic.Int64 // counts the entries of all accounts
+	now   func() bucket.Instant
 	// owns reports whether the routes still lead to the owner for a key.
 	owns func(bucket.ID) bool
 	// bill passes usage on to whichever node owns the key.
@@ -23,14 +24,24 @@ type account struct {
 	due    clock.Wake // there is something to report
 	urgent clock.Wake // somebody waits for that report
 
-	mu      sync.Mutex
-	entries map[bucket.ID]*entry
-	queue   []*entry // for the next report
-	epoch   uint64
-	termEnd bucket.Instant
-	traffic traffic
-	retired bool // it takes no more entries
+	mu       sync.Mutex
+	entries  map[bucket.ID]*entry
+	queues   [awaited + 1][]*entry // for the next reports; only that of entry.queued counts
+	epoch    uint64
+	termEnd  bucket.Instant
+	traffic  traffic
+	retired  bool   // it takes no more entries
+	admitted uint64 // checks
 }
+
+// A priority orders the entries that wait for a report. Zero means that there is nothing to report.
+type priority uint8
+
+const (
+	bulk    priority = iota + 1 // one of many returns
+	regular                     // usage, or a request
+	awaited                     // a check may be waiting for it at the owner
+)
 
 // An entry is the allowance of one key, or the request for one.
 type entry struct {
@@ -41,13 +52,14 @@ type entry struct {
 	level      bucket.State
 	spendUntil bucket.Instant
 	lastUsed   bucket.Instant
+	lastSpent  bucket.Instant
 
 	left, held, spent uint8 // tokens
 	checks            uint8 // since the last report, up to lease.MinChecks
 	which             uint8
 	intent            intent
-	wasUsed           bool
-	queued, removed   bool
+	queued            priority
+	wasUsed, removed  bool
 }
 
 // traffic tells whether an owner gets enough checks to be worth the reports.
@@ -79,7 +91,7 @@ type Held struct {
 }
 
 // take counts a check, and holds its cost if the key's allowance covers it. Then d is allowed.
-func (a *account) take(id bucket.ID, g *table.Group, cost int64, now bucket.Instant) (d bucket.Decision, which int, h Held) {
+func (a *account) take(id bucket.ID, t Terms, cost int64, now bucket.Instant) (d bucket.Decision, which int, h Held) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.traffic.count(now)
@@ -87,22 +99,23 @@ func (a *account) take(id bucket.ID, g *table.Group, cost int64, now bucket.Inst
 	if e == nil || e.intent != wantMore || !a.traffic.isBusy(now) {
 		return d, 0, h
 	}
-	if e.terms.Group != g {
-		a.giveUp(e, wantNone)
+	if !e.terms.equal(t) { // the key has another tier, or its policy has changed
+		a.giveUp(e, wantNone, awaited)
 		return d, 0, h
 	}
 	e.lastUsed = now
 	e.wasUsed = true
 	e.checks = min(e.checks+1, lease.MinChecks)
-	a.enqueue(e)
+	a.enqueue(e, regular)
 	switch {
 	case cost > int64(e.left):
 		if e.checks == lease.MinChecks {
-			a.giveUp(e, wantLease)
+			a.giveUp(e, wantLease, regular)
 		}
 	case now >= a.termEnd:
 		a.urgent.Send()
 	case now < e.spendUntil:
+		a.admitted++
 		e.left -= uint8(cost)
 		e.held += uint8(cost)
 		return e.estimate(cost, now), int(e.which), Held{a, e, uint8(cost), e.spendUntil + bucket.Instant(term/2)}
@@ -131,6 +144,7 @@ func (h Held) End(commit bool) {
 	e.held -= h.cost
 	if commit {
 		e.spent += h.cost
+		e.lastSpent = a.now()
 	} else if e.intent == wantMore {
 		e.left += h.cost
 		if l := e.limit(); e.level.Tokens+int64(h.cost) < l.Burst || l.Algorithm != bucket.TokenBucket {
@@ -143,8 +157,9 @@ func (h Held) End(commit bool) {
 		a.redirect(e)
 		return
 	}
-	a.enqueue(e)
+	a.enqueue(e, regular)
 	if e.intent != wantMore {
+		a.enqueue(e, awaited)
 		a.urgent.Send()
 	}
 }
@@ -163,7 +178,7 @@ func (a *account) want(id bucket.ID, t Terms, now bucket.Instant) {
 	e := &entry{id: id, terms: t, lastUsed: now}
 	a.entries[id] = e
 	a.keys.Add(1)
-	a.enqueue(e)
+	a.enqueue(e, regular)
 }
 
 // recall returns the allowance of a key at once.
@@ -171,7 +186,7 @@ func (a *account) recall(id bucket.ID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if e := a.entries[id]; e != nil {
-		a.giveUp(e, wantNone)
+		a.giveUp(e, wantNone, awaited)
 		a.urgent.Send()
 	}
 }
@@ -182,7 +197,7 @@ func (a *account) giveUpIf(chosen func(*entry) bool) {
 	defer a.mu.Unlock()
 	for _, e := range a.entries {
 		if chosen(e) {
-			a.giveUp(e, wantNone)
+			a.giveUp(e, wantNone, bulk)
 		}
 	}
 }
@@ -197,26 +212,29 @@ func (a *account) retire(now bucket.Instant) bool {
 
 // The methods below need a.mu.
 
-// giveUp stops spending an allowance, and returns it with the next report.
-func (a *account) giveUp(e *entry, why intent) {
+// giveUp stops spending an allowance, and queues its return.
+func (a *account) giveUp(e *entry, why intent, p priority) {
 	if e.intent != wantMore {
+		if e.queued != 0 {
+			a.enqueue(e, p)
+		}
 		return
 	}
 	e.intent = why
 	e.left = 0
-	a.enqueue(e)
+	a.enqueue(e, p)
 	if why != wantLease {
 		a.urgent.Send()
 	}
 }
 
-func (a *account) enqueue(e *entry) {
-	if e.queued {
+func (a *account) enqueue(e *entry, p priority) {
+	if e.queued >= p {
 		return
 	}
-	e.queued = true
-	a.queue = append(a.queue, e)
-	if len(a.queue) == 1 {
+	e.queued = p
+	a.queues[p] = append(a.queues[p], e)
+	if len(a.queues[p]) == 1 {
 		a.due.Send()
 	}
 }

@@ -33,6 +33,7 @@ func (l *ledger) answer(s *session, q *report, nodes int) []byte {
 		delete(s.misinformed, id)
 	}
 	l.mu.Unlock()
+	r.corrections = make([]correction, 0, len(misinformed))
 	for _, id := range misinformed {
 		r.corrections = append(r.corrections, correction{id, l.correct(s, id, now)})
 	}
@@ -48,13 +49,13 @@ func (l *ledger) answerItem(s *session, x item, t Terms, nodes int, now bucket.I
 	ps.Lock()
 	defer ps.Unlock()
 	decides := l.MayDecide(part, now)
-	if x.spent > 0 && (!decides || l.table.DebitAdmitted(part, x.id, t.Group, now, int64(x.spent)) != nil) {
+	p := ps.promises[x.id]
+	if x.spent > 0 && (!decides || l.table.DebitAdmitted(part, x.id, t.Group, p.dateOf(x, now), int64(x.spent)) != nil) {
 		return verdict{outcome: notCharged}
 	}
 	if x.intent == wantLease {
 		l.exclude(ps, x.id)
 	}
-	p := ps.promises[x.id]
 	if p == nil || p.indexOf(s) < 0 {
 		if p != nil && x.spent > 0 { // no allowance has covered these tokens
 			l.recall(x.id, p)
@@ -71,7 +72,7 @@ func (l *ledger) answerItem(s *session, x item, t Terms, nodes int, now bucket.I
 	if !decides {
 		room = -1
 	}
-	l.observe(x.id, p, v.remaining, room, now)
+	l.observe(x.id, p, v, room, int64(x.spent), s, now)
 	if x.intent == wantMore && !p.recalling {
 		_, size := t.sizes(nodes)
 		more := uint8(max(min(size-int64(x.kept), p.budget-p.out), 0))
@@ -113,12 +114,14 @@ func (l *ledger) addShare(part int, s *session, id bucket.ID, t Terms, nodes int
 			ps.promises = make(map[bucket.ID]*promise)
 		}
 		t.Group.Pin()
-		p = &promise{terms: t, budget: budget}
+		p = &promise{terms: t, budget: budget, chargedAt: now}
 		ps.promises[id] = p
 	}
 	p.shares = append(p.shares, share{session: s})
 	s.shares++
-	l.shares.Add(1)
+	if l.shares.Add(1) == 1 {
+		l.wake.Send()
+	}
 	return true
 }
 

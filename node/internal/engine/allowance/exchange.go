@@ -1,10 +1,15 @@
 package allowance
 
 import (
+	"math"
 	"slices"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
 )
+
+// maxReturns bounds the bulk returns of a report, because a recall waits for the report in flight.
+const maxReturns = 512
 
 // An exchange is a report in flight. An account has at most one, which ends with complete or abandon.
 type exchange struct {
@@ -17,26 +22,34 @@ type exchange struct {
 func (a *account) begin(number uint64, now bucket.Instant) *exchange {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	size := min(len(a.queue), maxItems)
+	returns := min(len(a.queues[bulk]), maxReturns)
+	size := min(len(a.queues[awaited])+len(a.queues[regular])+returns, maxItems)
 	x := &exchange{report: report{number: number, epoch: a.epoch}, sent: now}
 	x.items = make([]item, 0, size)
 	x.entries = make([]*entry, 0, size)
-	taken := 0
-	for ; taken < size && len(x.terms) < maxTerms; taken++ {
-		e := a.queue[taken]
-		e.queued = false
-		if !e.removed {
-			x.add(e)
-		}
-	}
-	a.queue = slices.Delete(a.queue, 0, taken)
-	if len(a.queue) > 0 {
-		a.urgent.Send()
+	for p := awaited; p >= bulk; p-- {
+		a.dequeue(p, x)
 	}
 	if len(x.items) == 0 {
 		return nil
 	}
 	return x
+}
+
+// dequeue moves entries of one priority to a report until that is full. a.mu must be held.
+func (a *account) dequeue(p priority, x *exchange) {
+	queue := a.queues[p]
+	taken := 0
+	for ; taken < len(queue) && len(x.items) < cap(x.items) && len(x.terms) < maxTerms; taken++ {
+		if e := queue[taken]; e.queued == p && !e.removed {
+			e.queued = 0
+			x.add(e)
+		}
+	}
+	a.queues[p] = slices.Delete(queue, 0, taken)
+	if taken < len(queue) {
+		a.urgent.Send()
+	}
 }
 
 func (x *exchange) add(e *entry) {
@@ -45,7 +58,11 @@ func (x *exchange) add(e *entry) {
 		i = len(x.terms)
 		x.terms = append(x.terms, e.terms)
 	}
-	x.items = append(x.items, item{id: e.id, terms: uint8(i), spent: e.spent, kept: e.left + e.held, intent: e.intent})
+	age := time.Duration(max(x.sent-e.lastSpent, 0))
+	x.items = append(x.items, item{
+		id: e.id, terms: uint8(i), spent: e.spent, kept: e.left + e.held, intent: e.intent,
+		age: uint8(min((age - age/drift).Milliseconds(), math.MaxUint8)),
+	})
 	x.entries = append(x.entries, e)
 	e.spent = 0
 	e.checks = 0
@@ -57,7 +74,7 @@ func (a *account) complete(x *exchange, r *reply, now bucket.Instant) {
 	defer a.mu.Unlock()
 	if r.epoch != a.epoch && a.epoch != 0 {
 		for _, e := range a.entries {
-			a.giveUp(e, wantNone)
+			a.giveUp(e, wantNone, bulk)
 		}
 	}
 	a.epoch = r.epoch
@@ -68,14 +85,14 @@ func (a *account) complete(x *exchange, r *reply, now bucket.Instant) {
 			if !a.owns(e.id) {
 				a.redirect(e)
 			}
-			a.giveUp(e, wantNone)
-			a.enqueue(e)
+			a.giveUp(e, wantNone, regular)
+			a.enqueue(e, regular)
 		case x.epoch == 0 && e.intent == wantMore: // the first report only learns the epoch
-			a.enqueue(e)
+			a.enqueue(e, regular)
 		case v.outcome == ended && e.spent == 0 && e.held == 0:
 			a.remove(e)
 		case v.outcome != granted:
-			a.giveUp(e, wantNone)
+			a.giveUp(e, wantNone, regular)
 		case e.intent == wantMore:
 			e.left += v.more
 			e.learn(v.level, x.sent, now)
@@ -83,7 +100,7 @@ func (a *account) complete(x *exchange, r *reply, now bucket.Instant) {
 	}
 	for _, id := range r.recalls {
 		if e := a.entries[id]; e != nil {
-			a.giveUp(e, wantNone)
+			a.giveUp(e, wantNone, bulk) // the owner sends a notice if a check waits
 		}
 	}
 	for _, c := range r.corrections {
@@ -91,8 +108,12 @@ func (a *account) complete(x *exchange, r *reply, now bucket.Instant) {
 			e.learn(c.level, x.sent, now)
 		}
 	}
-	if len(r.recalls) < maxItems { // otherwise more allowances may be recalled
-		a.termEnd = x.sent + bucket.Instant(term)
+	switch {
+	case len(r.recalls) == maxItems: // more allowances may be recalled
+	case len(r.corrections) == maxItems: // more levels may be too high
+		a.urgent.Send()
+	default:
+		a.termEnd = x.sent + bucket.Instant(freshFor)
 	}
 }
 
@@ -123,6 +144,6 @@ func (a *account) abandon(x *exchange) {
 		a.redirect(e)
 		a.remove(e)
 	}
-	a.queue = nil
+	clear(a.queues[:])
 	a.epoch = 0
 }

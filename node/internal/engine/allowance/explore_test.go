@@ -113,7 +113,7 @@ func (r *run) state() string {
 		s, e := h.session, h.entries[key]
 		add(h.admitted, h.charged, int64(h.epoch), int64(h.termEnd), int64(s.epoch), int64(s.number))
 		add(int64(s.lastReport), int64(s.owedSince), int64(s.shares), int64(len(s.owed)), int64(len(s.misinformed)))
-		flags(h.notified, s.overdue.Load(), h.reply != nil, h.inFlight != nil, e != nil, e != nil && e.queued)
+		flags(h.notified, s.overdue.Load(), h.reply != nil, h.inFlight != nil, e != nil, e != nil && e.queued != 0)
 		if s.shares > 0 {
 			add(int64(p.shares[p.indexOf(s)].tokens))
 		}

@@ -146,25 +146,21 @@ func (g *Grantor) await(ctx context.Context, pending []<-chan struct{}) {
 func (g *Grantor) run(ctx context.Context) {
 	next := time.NewTimer(unusedFor)
 	defer next.Stop()
-	recalling := false
+	wait := unusedFor
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-g.wake:
 			g.recallOutdated()
-			if recalling {
+			if wait <= superviseInterval {
 				continue
 			}
-			recalling = true
+			wait = superviseInterval
 		case <-next.C:
-			recalling = g.supervise()
+			wait = g.supervise()
 		}
-		if recalling {
-			next.Reset(superviseInterval)
-		} else {
-			next.Reset(unusedFor)
-		}
+		next.Reset(wait)
 	}
 }
 

@@ -74,7 +74,8 @@ func (l *ledger) examine(ps *partition, op *Op, g *table.Group, now bucket.Insta
 	if isCheck && g == p.terms.Group {
 		if v, room := l.measure(op.Partition, op.ID, p.terms, now); room-op.Cost >= p.out {
 			if op.Kind == Take {
-				l.observe(op.ID, p, v.remaining-op.Cost, room-op.Cost, now)
+				v.remaining -= op.Cost
+				l.observe(op.ID, p, v, room-op.Cost, op.Cost, nil, now)
 			}
 			return nil
 		}
@@ -92,8 +93,11 @@ func (l *ledger) examine(ps *partition, op *Op, g *table.Group, now bucket.Insta
 	case op.Kind == Charge:
 		return nil
 	case op.MayWait && returned != nil:
+		l.expedite(op.ID, p)
 		return &Objection{Returned: returned}
-	case op.Kind == Refund:
+	}
+	l.Timeouts.Add(1)
+	if op.Kind == Refund {
 		return nil
 	}
 	return l.assumeSpent(op, g, p.out, now)
@@ -120,6 +124,7 @@ func (l *ledger) assumeSpent(op *Op, g *table.Group, promised int64, now bucket.
 	if d.Never() || d.RetryAfter > term { // the tokens may come back sooner
 		d.RetryAfter = term
 	}
+	l.Denials.Add(1)
 	return &Objection{Denial: d, Which: which}
 }
 

@@ -33,9 +33,10 @@ type Holder struct {
 	draining atomic.Bool
 	opened   clock.Wake
 
-	mu        sync.Mutex                          // guards unstarted, and changes of accounts
+	mu        sync.Mutex                          // guards unstarted, admitted, and changes of accounts
 	accounts  atomic.Pointer[map[string]*account] // by owner; the map is never modified
 	unstarted []*account
+	admitted  uint64 // by accounts that are closed
 }
 
 // A BillFunc has usage charged by whichever node owns its key.
@@ -54,10 +55,10 @@ func (h *Holder) all() map[string]*account { return *h.accounts.Load() }
 // Take takes cost from a key's allowance. If d is allowed, the caller must call held.End. Otherwise it
 // must ask the owner. which is the index of the limit that d describes.
 func (h *Holder) Take(
-	owner string, id bucket.ID, g *table.Group, cost int64, now bucket.Instant,
+	owner string, id bucket.ID, t Terms, cost int64, now bucket.Instant,
 ) (d bucket.Decision, which int, held Held) {
 	if a := h.all()[owner]; a != nil {
-		return a.take(id, g, cost, now)
+		return a.take(id, t, cost, now)
 	}
 	return d, 0, held
 }
@@ -75,6 +76,19 @@ func (h *Holder) Want(owner string, id bucket.ID, t Terms, cost int64, which int
 		a = h.open(owner)
 	}
 	a.want(id, t, h.cl.Now())
+}
+
+// Admitted returns how many checks allowances have covered.
+func (h *Holder) Admitted() uint64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	sum := h.admitted
+	for _, a := range h.all() {
+		a.mu.Lock()
+		sum += a.admitted
+		a.mu.Unlock()
+	}
+	return sum
 }
 
 // nodesOf returns the number of nodes that may check a key.
@@ -112,7 +126,7 @@ func (h *Holder) open(owner string) *account {
 		return a
 	}
 	a := &account{
-		owner: owner, keys: &h.keys, due: make(clock.Wake, 1), urgent: make(clock.Wake, 1),
+		owner: owner, keys: &h.keys, now: h.cl.Now, due: make(clock.Wake, 1), urgent: make(clock.Wake, 1),
 		owns: func(id bucket.ID) bool { return routesTo(h.cl.View(), h.cl.PartitionOf(id), owner) },
 		bill: func(id bucket.ID, g *table.Group, tokens int64) { h.bill(h.cl.PartitionOf(id), id, g, tokens, nil) },
 	}
@@ -129,6 +143,7 @@ func (h *Holder) close(a *account) {
 	defer h.mu.Unlock()
 	accounts := maps.Clone(h.all())
 	delete(accounts, a.owner)
+	h.admitted += a.admitted // final, because it is retired
 	h.accounts.Store(&accounts)
 }
 
@@ -201,6 +216,7 @@ func (h *Holder) report(ctx context.Context, a *account) {
 	if x == nil {
 		return
 	}
+	x.hasAges = h.cl.Finalized(cluster.Version4)
 	body := x.encode()
 	for ctx.Err() == nil {
 		r, err := h.send(ctx, a.owner, body, len(x.items))

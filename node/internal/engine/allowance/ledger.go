@@ -27,7 +27,11 @@ type ledger struct {
 	shares   atomic.Int64
 	epochs   atomic.Uint64
 	draining atomic.Bool
-	wake     clock.Wake // a recall has begun
+	wake     clock.Wake // a recall has begun, or the first allowance was granted
+
+	// Timeouts counts the operations that could not wait for the end of a recall, and Denials those of
+	// them that were denied only because of promised tokens.
+	Timeouts, Denials atomic.Uint64
 
 	mu       sync.Mutex
 	sessions map[string]*session // by process
@@ -75,8 +79,10 @@ type promise struct {
 	terms     Terms // its group is pinned
 	shares    []share
 	budget    int64
-	out       int64 // the tokens of all shares
+	out       int64          // the tokens of all shares
+	chargedAt bucket.Instant // when the bucket was last charged
 	recalling bool
+	notified  bool          // all holders were sent a notice of the recall
 	returned  chan struct{} // closed when the recall needs no more waiting; nil unless somebody waits
 }
 
@@ -97,6 +103,15 @@ func (p *promise) indexOf(s *session) int {
 func (p *promise) resize(i int, tokens uint8) {
 	p.out += int64(tokens) - int64(p.shares[i].tokens)
 	p.shares[i].tokens = tokens
+}
+
+// dateOf returns the time as of which an item is charged, so that its tokens refill from when they were
+// spent. That is never before another charge, whose refill would count twice. p may be nil.
+func (p *promise) dateOf(x item, now bucket.Instant) bucket.Instant {
+	if p == nil || p.recalling { // chargedAt may be outdated
+		return now
+	}
+	return max(now-bucket.Instant(x.age)*bucket.Instant(time.Millisecond), p.chargedAt)
 }
 
 // isAwaited reports whether some holder can be expected to answer a recall.
@@ -145,27 +160,45 @@ func (l *ledger) tell(x *share, t Terms, v level, now bucket.Instant) level {
 	return v
 }
 
-// observe recalls the allowances of a key that nears its floor. Otherwise it corrects the holders whose
-// level is too high by more than the budget.
-func (l *ledger) observe(id bucket.ID, p *promise, remaining, room int64, now bucket.Instant) {
+// observe recalls the allowances of a key that nears its floor. Otherwise it corrects the holders that
+// would answer with too high a level. v is the level after cost was charged, and informed may be nil.
+func (l *ledger) observe(id bucket.ID, p *promise, v level, room, cost int64, informed *session, now bucket.Instant) {
+	if cost > 0 {
+		p.chargedAt = now
+	}
 	if room < recallBudgets*p.budget {
 		l.recall(id, p)
 		return
 	}
 	for i := range p.shares {
-		x := &p.shares[i]
-		known := bucket.State{Tokens: x.told, Last: x.toldAt}
-		if limit := &p.terms.Group.Limits()[x.which]; limit.Algorithm == bucket.TokenBucket {
-			known.Refill(limit, now)
-		}
-		if known.Tokens-remaining > p.budget {
-			x.told = remaining
+		if x := &p.shares[i]; cost > 0 && x.session != informed && p.misleads(x, v, now) {
+			x.told = v.remaining
 			x.toldAt = now
 			l.mu.Lock()
 			x.session.misinformed[id] = struct{}{}
 			l.mu.Unlock()
 		}
 	}
+}
+
+// misleads reports whether a holder must learn of a charge that has left the level v. Otherwise remaining
+// could rise between requests that are a second apart, or lag by more than the budget.
+func (p *promise) misleads(x *share, v level, now bucket.Instant) bool {
+	limit := &p.terms.Group.Limits()[v.which]
+	if x.which != v.which {
+		return true
+	}
+	if limit.Algorithm != bucket.TokenBucket {
+		return x.told-v.remaining > 1 // its next admission costs at least one token
+	}
+	soon := bucket.State{Tokens: v.remaining, Last: now}
+	soon.Refill(limit, now+bucket.Instant(freshFor))
+	if soon.Tokens < limit.Burst { // the next such request would see the charge
+		return true
+	}
+	known := bucket.State{Tokens: x.told, Last: x.toldAt}
+	known.Refill(limit, now)
+	return known.Tokens-v.remaining > p.budget
 }
 
 // maxNotices bounds the recalls of which a holder is notified one by one. Replies carry all of them.
@@ -177,6 +210,7 @@ func (l *ledger) recall(id bucket.ID, p *promise) {
 		return
 	}
 	p.recalling = true
+	p.notified = true
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, x := range p.shares {
@@ -187,9 +221,22 @@ func (l *ledger) recall(id bucket.ID, p *promise) {
 		s.owed[id] = struct{}{}
 		if len(s.owed) <= maxNotices {
 			l.notify(s.node, id)
+		} else {
+			p.notified = false
 		}
 	}
 	l.wake.Send()
+}
+
+// expedite sends the notices that recall has omitted, so that no check waits behind a recall of many keys.
+func (l *ledger) expedite(id bucket.ID, p *promise) {
+	if p.notified {
+		return
+	}
+	p.notified = true
+	for _, x := range p.shares {
+		l.notify(x.session.node, id)
+	}
 }
 
 // recallAndWatch is recall, and returns a channel that is closed when it has ended. That is nil if only

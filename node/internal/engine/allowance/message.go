@@ -24,10 +24,11 @@ const (
 
 // A report is a holder's message to an owner. It is repeated unchanged until it is answered.
 type report struct {
-	number uint64 // higher than that of the process's earlier reports
-	epoch  uint64 // of the last reply, or 0
-	terms  []Terms
-	items  []item
+	number  uint64 // higher than that of the process's earlier reports
+	epoch   uint64 // of the last reply, or 0
+	terms   []Terms
+	items   []item
+	hasAges bool // the ages of the items follow them, from cluster version 4 on
 }
 
 // An item reports on one key. If its holder has no allowance yet, it asks for one.
@@ -37,6 +38,7 @@ type item struct {
 	spent  uint8 // since the last report
 	kept   uint8 // tokens that the holder may still spend
 	intent intent
+	age    uint8 // the tokens were spent at least so many milliseconds ago
 }
 
 // An intent says what a holder wants for a key.
@@ -87,7 +89,7 @@ type correction struct {
 }
 
 func (q *report) encode() []byte {
-	b := make([]byte, 0, 256+20*len(q.items))
+	b := make([]byte, 0, 256+21*len(q.items))
 	b = binary.AppendUvarint(b, q.number)
 	b = binary.AppendUvarint(b, q.epoch)
 	b = binary.AppendUvarint(b, uint64(len(q.terms)))
@@ -102,6 +104,11 @@ func (q *report) encode() []byte {
 	b = binary.AppendUvarint(b, uint64(len(q.items)))
 	for _, x := range q.items {
 		b = append(appendID(b, x.id), x.terms, x.spent, x.kept, byte(x.intent))
+	}
+	if q.hasAges {
+		for _, x := range q.items {
+			b = append(b, x.age)
+		}
 	}
 	return b
 }
@@ -125,6 +132,11 @@ func decodeReport(b []byte, limits *table.Limits) (q report, err error) {
 			r.Fail("item %d is out of range", i)
 		}
 		q.items[i] = x
+	}
+	if r.Left() > 0 {
+		for i := range q.items {
+			q.items[i].age = r.Byte()
+		}
 	}
 	return q, r.End()
 }
@@ -153,7 +165,7 @@ func readTerms(r *wire.Reader, interner *table.Limits) (t Terms, err error) {
 }
 
 func (a *reply) encode() []byte {
-	b := binary.AppendUvarint(make([]byte, 0, 64+20*len(a.verdicts)), a.epoch)
+	b := binary.AppendUvarint(make([]byte, 0, 64+20*len(a.verdicts)+36*len(a.corrections)), a.epoch)
 	for _, v := range a.verdicts {
 		b = append(b, byte(v.outcome))
 		if v.outcome == granted {
@@ -187,8 +199,9 @@ func decodeReply(b []byte, items int) (a reply, err error) {
 	for range r.Count(maxItems, 16) {
 		a.recalls = append(a.recalls, readID(&r))
 	}
-	for range r.Count(maxItems, 20) {
-		a.corrections = append(a.corrections, correction{readID(&r), readLevel(&r)})
+	a.corrections = make([]correction, r.Count(maxItems, 20))
+	for i := range a.corrections {
+		a.corrections[i] = correction{readID(&r), readLevel(&r)}
 	}
 	return a, r.End()
 }

@@ -125,3 +125,59 @@ func TestRequestsOutlastTheFirstReport(t *testing.T) {
 		t.Error("the second report is granted none")
 	}
 }
+
+// A holder that has not reported lately may have missed a request that is a second old.
+func TestStaleLevelIsNotUsed(t *testing.T) {
+	w := newWorld(2, []int64{0}, quota(1000))
+	first, second := w.holders[0], w.holders[1]
+	w.granted(first)
+	spent, _, held := first.take(key, w.terms, 5, w.Now())
+	held.End(true)
+	w.now += reportInterval
+	w.granted(second)
+	w.exchange(first)
+	w.now += time.Second - reportInterval
+	if d := w.check(second); d.Allowed && d.Remaining > spent.Remaining {
+		t.Errorf("remaining rises from %d to %d", spent.Remaining, d.Remaining)
+	}
+}
+
+func TestAwaitedRecallGoesFirst(t *testing.T) {
+	for name, returnAll := range map[string]func(*world, []bucket.ID){
+		"the holder stops": func(w *world, ids []bucket.ID) {
+			w.holders[0].giveUpIf(func(e *entry) bool { return e.id != key })
+			w.holders[0].giveUpIf(func(*entry) bool { return true })
+		},
+		"the owner stops": func(w *world, ids []bucket.ID) {
+			for _, id := range ids {
+				w.owner.recall(id, w.owner.parts[0].promises[id])
+			}
+		},
+	} {
+		w := newWorld(1, []int64{0}, quota(1000))
+		h := w.holders[0]
+		w.owner.maxShares = 3 * maxItems
+		var ids []bucket.ID
+		for i := range uint64(2 * maxItems) {
+			ids = append(ids, bucket.ID{Hi: 2 + i, Lo: 3 + i})
+			h.want(ids[i], w.terms, w.Now())
+			w.exchange(h)
+		}
+		w.granted(h)
+		returnAll(w, append(ids, key))
+		h.notified = false // of other keys
+		if w.take(995, true) == nil {
+			t.Fatalf("%s: the check does not wait", name)
+		}
+		w.exchange(h)
+		if objection := w.take(995, false); objection != nil {
+			t.Errorf("%s: after one report, got %+v", name, objection)
+		}
+		for range len(ids) / maxReturns {
+			w.exchange(h)
+		}
+		if left := w.owner.shares.Load(); left > 0 {
+			t.Errorf("%s: %d allowances are not returned", name, left)
+		}
+	}
+}

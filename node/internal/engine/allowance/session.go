@@ -41,25 +41,28 @@ func (l *ledger) sessionOf(process, node string) *session {
 	return s
 }
 
-// supervise repeats recalls, and gives up on silent holders. It reports whether a recall is still open.
-func (l *ledger) supervise() (recalling bool) {
+// supervise repeats recalls, and gives up on silent holders. It returns when to call it again.
+func (l *ledger) supervise() (next time.Duration) {
 	l.mu.Lock()
 	sessions := maps.Clone(l.sessions)
 	l.mu.Unlock()
-	for process, s := range sessions {
-		if l.superviseOne(process, s) {
-			recalling = true
-		}
+	next = unusedFor
+	if l.shares.Load() > 0 { // further grants wake nobody
+		next = writeOffAfter
 	}
-	return recalling
+	for process, s := range sessions {
+		next = min(next, l.superviseOne(process, s))
+	}
+	return next
 }
 
-func (l *ledger) superviseOne(process string, s *session) (recalling bool) {
+func (l *ledger) superviseOne(process string, s *session) (next time.Duration) {
 	s.serving.Lock()
 	defer s.serving.Unlock()
 	l.mu.Lock()
 	now := l.Elapsed()
 	silence := now - max(s.lastReport, s.owedSince)
+	untilWriteOff := s.lastReport + writeOffAfter - now
 	owed := firstKeys(s.owed, 1)
 	isForgotten := now-s.lastContact > forgetAfter
 	if isForgotten {
@@ -67,18 +70,20 @@ func (l *ledger) superviseOne(process string, s *session) (recalling bool) {
 	}
 	l.mu.Unlock()
 
-	if isForgotten || (len(owed) > 0 && silence > writeOffAfter) {
+	if isForgotten || (s.shares > 0 && untilWriteOff <= 0) {
 		l.writeOff(s)
-		return false
+	}
+	if s.shares == 0 {
+		return unusedFor
 	}
 	if len(owed) == 0 {
-		return false
+		return untilWriteOff
 	}
 	l.notify(s.node, owed[0])
 	if silence > overdueAfter && !s.overdue.Swap(true) {
 		l.stopWaitingFor(s)
 	}
-	return true
+	return min(superviseInterval, untilWriteOff)
 }
 
 func (l *ledger) stopWaitingFor(s *session) {
@@ -109,7 +114,8 @@ func (l *ledger) writeOff(s *session) {
 }
 
 // firstKeys returns up to n keys of a set.
-func firstKeys(set map[bucket.ID]struct{}, n int) (ids []bucket.ID) {
+func firstKeys(set map[bucket.ID]struct{}, n int) []bucket.ID {
+	ids := make([]bucket.ID, 0, min(n, len(set)))
 	for id := range set {
 		if len(ids) == n {
 			break

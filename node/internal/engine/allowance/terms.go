@@ -23,13 +23,19 @@ const (
 	reportInterval = 200 * time.Millisecond
 	// term is how long a holder may spend after it has sent a report that was answered.
 	term = time.Second
+	// freshFor is how much of its term a holder uses. The reply then had all usage that is a second old,
+	// because that has reached the owner within a report interval and a network delay.
+	freshFor = term - reportInterval - 100*time.Millisecond
 	// unusedFor is how long a holder keeps an allowance that it does not use.
 	unusedFor = 5 * time.Minute
+	// A holder's clock may be faster or slower by one part in drift.
+	drift = 32
 	// minWindow excludes short windows, because no allowance is spent in the last term of a window.
 	minWindow = 10 * term
 
 	// An owner waits for a recall until the holder has been silent for overdueAfter, by when its term has
-	// ended. It keeps the tokens set aside until writeOffAfter, because some may have been spent.
+	// ended. It keeps the tokens set aside for writeOffAfter from the last report, because some may
+	// have been spent.
 	overdueAfter  = term + term/8
 	writeOffAfter = 10 * time.Second
 	// forgetAfter is how long an owner remembers a silent holder. A live one has returned all by then.
@@ -82,7 +88,6 @@ func (t Terms) spendableFor(unix int64) time.Duration {
 			left = min(left, time.Duration(l.WindowAt(unix).End-unix))
 		}
 	}
-	const drift = 32 // the holder's clock may be slower by one part in this many
 	return min(max(left-left/drift-term, 0), forgetAfter)
 }
 

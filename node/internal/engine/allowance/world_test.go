@@ -64,6 +64,7 @@ func newWorld(holders int, floors []int64, limits ...bucket.Limit) *world {
 	for i := range holders {
 		name := fmt.Sprint(i)
 		h := &holder{session: w.owner.sessionOf(name, name)}
+		h.now = w.Now
 		h.keys = new(atomic.Int64)
 		h.traffic = traffic{busyUntil: 1 << 62, since: 1 << 61, checks: busyChecks}
 		w.holders = append(w.holders, h)
@@ -76,7 +77,7 @@ func newWorld(holders int, floors []int64, limits ...bucket.Limit) *world {
 
 // check holds a token at h, or else asks for an allowance.
 func (w *world) check(h *holder) (d bucket.Decision) {
-	if d, _, h.held = h.take(key, w.terms.Group, 1, w.Now()); !d.Allowed {
+	if d, _, h.held = h.take(key, w.terms, 1, w.Now()); !d.Allowed {
 		h.want(key, w.terms, w.Now())
 	}
 	return d
