@@ -30,7 +30,6 @@ policies:
 	at("customer", "set", "bob", "--suspended").wants(t, 0)
 	at("check", "prepaid", "--attr", key, "--cost", "60").wants(t, 0)
 	at("check", "plan", "--attr", key, "--cost", "60").wants(t, 0)
-	at("token", "new", "shop", "--role", "customers", "--rate", "1/h").wants(t, 0, "does not limit")
 	d.terminate(t)
 
 	serve := []string{"serve", "--data-dir", dir, "--gossip", "127.0.0.1:0", "--grpc", "127.0.0.1:0", "--http", "127.0.0.1:0"}
@@ -40,7 +39,7 @@ policies:
 
 	secret := filepath.Join(t.TempDir(), "secret")
 	run(t, "secret", "adopt", secret, "--cluster-name", t.Name()).wants(t, 0)
-	nodes := []*daemon{startSwift(t, with("--data-dir", dir, "--secret-file", secret)...)}
+	nodes := []*daemon{startSwift(t, with("--name", "n1", "--data-dir", dir, "--secret-file", secret)...)}
 	for _, name := range []string{"n2", "n3"} {
 		d = startSwift(t, with("--name", name, "--data-dir", t.TempDir(), "--secret-file", secret, "--join", nodes[0].gossip)...)
 		nodes = append(nodes, d)

@@ -113,7 +113,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 
 		"api-key get "+hash, "api-key rm "+hash,
 		"token generate", "token new ops --role admin", "token new shop", "token list", "token get shop", "token rm shop",
-		"secret add secret", "secret use secret", "secret rm secret", "forget-key api bob", "audit",
+		"secret add secret", "secret use secret", "secret rm secret", "secret adopt first", "forget-key api bob", "audit",
 		"replay access.log", "redis scripts")
 	try(0, "credit add prepaid ann 20 --id pay_1")
 	cli.stdin = strings.NewReader("k\n")

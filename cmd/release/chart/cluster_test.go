@@ -88,7 +88,7 @@ func testUpgrades(t *testing.T, k *kubelet) {
 	k.mustHelm(append(upgrade, "--set", "clusterSecret.existingSecret=other")...)
 	k.await("the first new pod", func() bool {
 		uid := k.uids()["drossel-2"]
-		return uid != before["drossel-2"] && k.running[uid] != nil && k.probe("drossel-2", "/livez")
+		return uid != before["drossel-2"] && k.running[uid] != nil && k.running[uid].refusesSecret()
 	})
 	before = k.uids()
 	watched := time.Now()

@@ -98,12 +98,19 @@ func (k *kubelet) sync(pod corev1.Pod) {
 		if c.hasEnded() {
 			report(map[bool]corev1.PodPhase{true: corev1.PodSucceeded, false: corev1.PodFailed}[c.ProcessState.Success()], false)
 		}
+	case c.refusesSecret(): // a restart would end the same way
+		report(corev1.PodRunning, false)
 	case c.hasEnded():
 		k.t.Fatalf("%s has ended by itself: %v", pod.Name, c.ProcessState)
 	default:
 		k.mount(pod)
 		report(corev1.PodRunning, k.probe(pod.Name, pod.Spec.Containers[0].ReadinessProbe.HTTPGet.Path))
 	}
+}
+
+// refusesSecret reports whether the node has exited because its data belongs to another secret.
+func (c *container) refusesSecret() bool {
+	return c.hasEnded() && bytes.Contains(c.output.Bytes(), []byte("has data of a cluster with another secret"))
 }
 
 func (k *kubelet) probe(pod, path string) bool {
