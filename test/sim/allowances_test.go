@@ -385,6 +385,24 @@ func TestAllowancesRefillOnTime(t *testing.T) {
 	})
 }
 
+func TestUnchangedPoliciesKeepAllowances(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t, nil)
+		kept := s.mustWarm("api", "ann")
+		lowered := s.mustWarm("plan", "ann")
+		text := strings.Replace(shopPolicies, "1000/month", "8/month", 1)
+		if _, err := kept[0].Apply(t.Context(), "policies", text); err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range kept {
+			if d := s.ask(m, "api", "ann", policy.Request{}); d.DecidedBy != policy.Lease {
+				t.Errorf("%s has lost its allowance: %+v", m.name, d)
+			}
+		}
+		s.wantLeft(lowered[0], "ann", 8-warmed)
+	})
+}
+
 func TestOwnerOfAllowancesCrashes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t, nil)

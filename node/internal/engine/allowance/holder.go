@@ -104,17 +104,12 @@ func (h *Holder) Recall(owner string, id bucket.ID) {
 	}
 }
 
-// ReturnAll stops spending all current allowances, and returns them in the background.
-func (h *Holder) ReturnAll() {
-	for _, a := range h.all() {
-		a.giveUpIf(func(*entry) bool { return true })
-	}
-}
-
 // Drain reports all usage, and asks for no more allowances. It waits while that makes progress.
 func (h *Holder) Drain(ctx context.Context) {
 	if !h.draining.Swap(true) {
-		h.ReturnAll()
+		for _, a := range h.all() {
+			a.giveUpIf(func(*entry) bool { return true })
+		}
 		cluster.AwaitEmpty(ctx, func() int { return int(h.keys.Load()) })
 	}
 }

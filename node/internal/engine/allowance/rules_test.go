@@ -181,3 +181,13 @@ func TestAwaitedRecallGoesFirst(t *testing.T) {
 		}
 	}
 }
+
+func TestNewThresholdEndsAnAllowance(t *testing.T) {
+	w := newWorld(1, []int64{0}, quota(1000))
+	h := w.holders[0]
+	w.granted(h)
+	w.terms.Floors = []int64{999}
+	if w.check(h).Allowed || w.granted(h) > 0 || w.promise() != nil {
+		t.Error("the allowance is still in use")
+	}
+}
