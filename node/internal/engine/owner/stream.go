@@ -3,6 +3,7 @@ package owner
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -49,7 +50,7 @@ type sentLimits struct {
 func (o *Owner) ServeChecks(ctx context.Context, from transport.Hello, conn transport.Stream) error {
 	s := &stream{owner: o, from: from, conn: conn, wake: make(chan struct{}, 1)}
 	o.mu.Lock()
-	o.streams[from.ID] = s
+	o.streams[from.ID] = append(o.streams[from.ID], s)
 	o.mu.Unlock()
 	o.Queues.Connect(s)
 	ctx, cancel := context.WithCancel(ctx)
@@ -60,7 +61,8 @@ func (o *Owner) ServeChecks(ctx context.Context, from transport.Hello, conn tran
 
 	cancel()
 	o.mu.Lock()
-	if o.streams[from.ID] == s { // and not a newer stream of the same peer
+	o.streams[from.ID] = slices.DeleteFunc(o.streams[from.ID], func(other *stream) bool { return other == s })
+	if len(o.streams[from.ID]) == 0 {
 		delete(o.streams, from.ID)
 	}
 	o.mu.Unlock()
