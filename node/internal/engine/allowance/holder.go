@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -246,6 +247,9 @@ func (h *Holder) send(ctx context.Context, owner string, body []byte, items int)
 
 func (h *Holder) isOwner(node string) bool {
 	v := h.cl.View()
+	if slices.Contains(v.Unheard, node) { // it would charge both the report and a bill for the same usage
+		return true
+	}
 	for partition := range v.Route {
 		if routesTo(v, partition, node) {
 			return true
