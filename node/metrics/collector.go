@@ -83,6 +83,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 		gauge(usageUnusual, float64(subjects), name)
 	}
 	counter(checksMisspeltTier, s.MisspeltTier)
+	counter(lostAnswers, s.LostAnswers)
 	counter(requestIDsUnremembered, s.UnrememberedIDs)
 	counter(checksRejected, s.InvalidKey, "invalid_api_key")
 	counter(checksRejected, s.Suspended, "suspended")

@@ -31,6 +31,8 @@ var (
 		"Checks denied for their API key or customer, before any policy applied, by reason.", "reason")
 	checksAPIKey = desc("checks_api_key_total",
 		"Checks received by this node, by the result of the API key lookup.", "result")
+	lostAnswers = desc("lost_answers_total",
+		"Answers of owners or Redis that never arrived. Each may have left one charge too many.")
 	requestIDsUnremembered = desc("request_ids_unremembered_total",
 		"Requests admitted at this node whose ID the owner had no memory to store. A retry is charged again.")
 	checksMisspeltTier = desc("checks_misspelt_tier_total",
