@@ -95,6 +95,7 @@ type soak struct {
 	crops    []*crop
 	web      *web
 	reserved soakReservations
+	paid     soakPaidAPI
 
 	mu     sync.Mutex
 	asked  []*daemon // that callers ask now
@@ -128,6 +129,7 @@ func TestSoak(t *testing.T) {
 	before := x.vitals()
 	x.load()
 	x.reserve()
+	x.paid.load(x)
 	x.calm(2 * time.Second)
 	for x.elapsed() < *soakFor {
 		x.fault()
@@ -136,6 +138,7 @@ func TestSoak(t *testing.T) {
 	x.stop.Store(true)
 	x.calls.Wait()
 	x.calm(3 * time.Second) // what was decided by rule is charged
+	x.paid.account(x)
 	x.account()
 	x.reserved.account(x)
 	x.report(before, x.vitals())
@@ -146,9 +149,10 @@ func newSoak(t *testing.T, seed uint64) *soak {
 		t: t, random: rand.New(rand.NewPCG(seed, 1)), redis: newRedis(t), islands: newIslands(t, soakNodes), crops: crops(), web: newWeb(t),
 	}
 	x.redis.start(t)
+	x.paid.events = t.TempDir()
 	for i := range x.policies {
 		var b strings.Builder
-		b.WriteString("version: 1\nunits: [tokens]\npolicies:\n" + soakReserved)
+		b.WriteString("version: 1\nunits: [tokens]\napi_keys: {}\npolicies:\n" + soakReserved + soakPaid)
 		for _, c := range x.crops {
 			fmt.Fprintf(&b, "  %s: {key: [user], %s}\n", c.name, c.yaml)
 		}
@@ -173,6 +177,7 @@ func newSoak(t *testing.T, seed uint64) *soak {
 	}
 	agreed(t, x.nodes...)
 	run(t, "policy", "apply", x.policies[0], "--addr", x.nodes[0].http).wants(t, 0)
+	x.paid.signUp(x)
 	x.asked = slices.Clone(x.nodes)
 	x.began = time.Now()
 	soakEpoch = x.began
@@ -188,7 +193,8 @@ func (x *soak) launch(i int) *daemon {
 	in := command{swift: true, by: []string{"ip", "netns", "exec", x.space(i)}}
 	return launch(x.t, in, "--name", fmt.Sprint("n", i+1), "--label", x.t.Name(), "--insecure", "--gossip", seeds[i],
 		"--grpc", x.outer(i)+":7070", "--http", x.outer(i)+":7080", "--join", strings.Join(seeds, ","), "--expect", fmt.Sprint(soakNodes),
-		"--data-dir", x.dirs[i], "--redis", x.redis.url(), "--deadline", soakDeadline.String(), "--heal", soakHeal.String())
+		"--data-dir", x.dirs[i], "--redis", x.redis.url(), "--deadline", soakDeadline.String(), "--heal", soakHeal.String(),
+		"--usage-sink", "file:"+filepath.Join(x.paid.events, fmt.Sprint(i)), "--usage-interval", soakUsageInterval.String())
 }
 
 // load has callers ask for each crop, until the soak stops.
@@ -272,6 +278,7 @@ func (x *soak) fault() {
 		{"deaf, by a cut one way", 1, x.deafen}, {"Redis stopped", 0, x.stopRedis}, {"policies changed", 0, x.apply},
 		{"limits of a key changed", 0, x.set}, {"disk full", 0, x.fill}, {longCut, 2, x.cutForLong},
 		{"all starved of CPU", soakNodes, x.starve},
+		{"stalled briefly", 1, x.stall}, {"packets lost", 1, x.losePackets}, {"one link broken", 1, x.breakLink},
 	}
 	kinds = slices.DeleteFunc(kinds, func(k kind) bool {
 		return !slices.ContainsFunc(strings.Split(*soakOnly, ","), func(part string) bool { return strings.Contains(k.name, part) })
@@ -295,6 +302,7 @@ func (x *soak) any() int { return x.random.IntN(soakNodes) }
 func (x *soak) roll() {
 	i := x.any()
 	x.leave(x.nodes[i])
+	x.paid.retire(x, x.nodes[i])
 	if code, _ := x.nodes[i].terminate(x.t); code != 0 {
 		x.t.Errorf("%s ended with %d", x.nodes[i].name, code)
 	}
@@ -310,6 +318,7 @@ func (x *soak) begin(i int) {
 
 func (x *soak) kill() {
 	i := x.any()
+	x.paid.retire(x, x.nodes[i])
 	x.nodes[i].kill(x.t)
 	x.leave(x.nodes[i])
 	x.calm(x.between(0, 3*time.Second))
@@ -369,6 +378,40 @@ func (x *soak) deafen() {
 	rule("-D", i)
 }
 
+// stall stops a node a few times for longer than the deadline, but not for the failure timeout. Only a busy machine
+// makes that a takeover.
+func (x *soak) stall() {
+	d := x.nodes[x.any()]
+	for range 4 {
+		d.signal(x.t, machine.Pause)
+		x.calm(x.between(soakDeadline, soakDeadline*7/5))
+		d.signal(x.t, machine.Resume)
+		x.calm(500 * time.Millisecond)
+	}
+}
+
+func (x *soak) losePackets() {
+	const some = " -m statistic --mode random --probability 0.1"
+	x.drop(x.any(), "INPUT -i a"+some)
+}
+
+func (x *soak) breakLink() {
+	pair := x.random.Perm(soakNodes)
+	x.drop(pair[0], "INPUT -s "+x.inner(pair[1]), "OUTPUT -d "+x.inner(pair[1]))
+}
+
+// drop drops the packets of node i that match iptables rules, for some seconds.
+func (x *soak) drop(i int, rules ...string) {
+	change := func(how string) {
+		for _, rule := range rules {
+			x.ip(x.t, fmt.Sprintf("netns exec %s iptables -w %s %s -j DROP", x.space(i), how, rule))
+		}
+	}
+	change("-A")
+	x.calm(x.between(2*time.Second, 5*time.Second))
+	change("-D")
+}
+
 func (x *soak) stopRedis() {
 	x.redis.signal(x.t, machine.Pause)
 	x.calm(x.between(500*time.Millisecond, 5*time.Second))
@@ -404,7 +447,7 @@ func (x *soak) account() {
 		x.t.Fatal(err)
 	}
 	lacks, told, lost := int64(c.limit)-a.Remaining, int64(len(c.admitted)), 0.0
-	unknown := c.degraded + c.failed
+	unknown := min(c.degraded, x.paid.lostAnswers(x)) + c.failed
 	for _, f := range x.faults {
 		if unknown += int64(f.nodes * c.callers); f.kind == "killed" {
 			lost += 1 + 0.2*c.perSec*float64(c.callers)

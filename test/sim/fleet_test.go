@@ -75,6 +75,8 @@ type fleetGroup struct {
 	ruled       int64            // what failure rules have admitted, and when
 	firstRuled  bucket.Instant
 	lastRuled   bucket.Instant
+	shares      []*reference // like refs, for what fallbacks have admitted
+	room        int64        // what the shares of a fleet with guests may add: one request for each node
 }
 
 const fleetLatest = 2 * time.Millisecond
@@ -350,6 +352,12 @@ func (g *fleetGroup) admit(now bucket.Instant, degraded bool) {
 			g.firstRuled = now
 		}
 		g.lastRuled = now
+		for i, l := range g.limits {
+			if i == len(g.shares) {
+				g.shares = append(g.shares, newReference(l, 0))
+			}
+			g.shares[i].admit(now, 1, 0)
+		}
 	}
 	g.recent = append(g.recent, now)
 	for g.recent[0] < now-moment {
@@ -386,12 +394,29 @@ func (g *fleetGroup) fault(now bucket.Instant, copies bool) {
 	}
 }
 
-// excess says how much more was admitted than faults allow, in tokens, of any limit.
+// excess says how much more was admitted than faults and fallbacks allow, in tokens, of any limit.
 func (g *fleetGroup) excess() (excess int64) {
 	for i, over := range g.overs() {
 		g.mu.Lock()
 		excess = max(excess, over-g.faulted[i]-g.ruled)
 		g.mu.Unlock()
+	}
+	return max(excess, g.fallbackExcess())
+}
+
+// fallbackExcess returns how much more fallbacks have admitted than on_unreachable guarantees. All local shares
+// together are one bucket. A fault may renew some of them.
+func (g *fleetGroup) fallbackExcess() (excess int64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	switch g.unreachable {
+	case policy.UnreachableAllow:
+		return 0
+	case policy.UnreachableDeny:
+		return g.ruled
+	}
+	for i, over := range oversOf(g.shares) {
+		excess = max(excess, over-g.faulted[i]-g.room)
 	}
 	return excess
 }
@@ -404,8 +429,12 @@ func (g *fleetGroup) over() int64 { return slices.Max(g.overs()) }
 func (g *fleetGroup) overs() []int64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	overs := make([]int64, len(g.refs))
-	for i, r := range g.refs {
+	return oversOf(g.refs)
+}
+
+func oversOf(refs []*reference) []int64 {
+	overs := make([]int64, len(refs))
+	for i, r := range refs {
 		late := new(big.Int).Mul(big.NewInt(r.limit.Count), big.NewInt(int64(2*fleetLatest)))
 		least := new(big.Int).Add(r.low, late)
 		if least.Sign() >= 0 {

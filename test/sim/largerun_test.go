@@ -19,8 +19,8 @@ import (
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
-// A largeRun takes a largeFleet through events under load. It fails if a partition has two deciders, or if
-// more is admitted than the oracle allows.
+// A largeRun takes a largeFleet through events under load. It fails if a partition has two deciders, if a running
+// instance fails a check, or if more is admitted, denied or charged than the oracles allow.
 type largeRun struct {
 	*largeFleet
 	seed       uint64
@@ -70,7 +70,7 @@ func newLargeRun(t *testing.T, seed uint64, size int, adjust func(*node.Config))
 		g.refs = []*reference{newReference(g.limits[0], 0)}
 		g.faulted = []int64{0}
 	}
-	r.largeFleet = newLargeFleet(t, seed, fleetPolicies(t, r.groups, false))
+	r.largeFleet = newLargeFleet(t, seed, fleetPolicies(t, append(slices.Clone(r.groups), ampleQuota()), false))
 	r.adjust = adjust
 	t.Cleanup(r.close)
 	if size == 0 {
@@ -218,10 +218,7 @@ func (r *largeRun) watchDeciders(ctx context.Context) {
 
 // check sends a request to a random instance.
 func (r *largeRun) check(req policy.Request) (policy.Decision, error) {
-	r.mu.Lock()
-	n := r.serving[r.dice.IntN(len(r.serving))].Node
-	r.mu.Unlock()
-	return n.Check(context.Background(), req)
+	return (&stickyCaller{run: r}).check(req)
 }
 
 // load sends the checks of the oracle's groups, and of 100 new clients a second, until ctx ends.
@@ -244,9 +241,13 @@ func (r *largeRun) checkGroup(g *fleetGroup) {
 	if isNew {
 		req = policy.Request{Policy: "daily", Key: fmt.Sprint("f", r.keys.Add(1))}
 	}
-	d, err := r.check(req)
+	caller := stickyCaller{run: r}
+	d, err := caller.check(req)
 	if err != nil { // the instance has stopped
 		return
+	}
+	if isNew && d.Allowed && d.Degraded {
+		defer caller.exceedShare(req)
 	}
 	if d.Allowed && !isNew {
 		g.admit(bucket.Instant(time.Since(r.began)), d.Degraded)
@@ -297,6 +298,7 @@ func (r *largeRun) event(name string, faults bool, do func()) (c eventCost) {
 	defer background.Wait()
 	defer stop()
 	background.Go(func() { r.load(ctx) })
+	customers := r.serveCustomers(ctx, &background)
 	background.Go(func() { r.watchDeciders(ctx) })
 	time.Sleep(300 * ms)
 	began, cpu := time.Now(), cpuTime()
@@ -314,7 +316,9 @@ func (r *largeRun) event(name string, faults bool, do func()) (c eventCost) {
 	background.Wait()
 	c = r.cost
 	c.lost = r.probe(1)
+	r.audit(name, customers, faults, c.lost > 0)
 	for _, g := range r.groups {
+		g.room = int64(len(r.all))
 		if excess := g.excess(); excess > 0 {
 			r.t.Errorf("%s: %s/%s has admitted %d too many", name, g.policy, g.key, excess)
 		}
