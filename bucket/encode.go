@@ -14,14 +14,13 @@ import (
 // ErrState is wrapped by the error of ReadState if the input is not a valid state of the limit.
 var ErrState = errors.New("malformed state")
 
-// AppendState appends the encoding of state i, which must be up to date at now. A sliding window of
-// up to MaxLogged is encoded as its log entries. A larger one is encoded as two counters, the only
-// form that older versions read.
+// AppendState appends the encoding of state i, which must be up to date at now. A sliding window is
+// encoded as its log entries, because a merge would take the error of an approximation for usage.
 func (g *Group) AppendState(b []byte, i int, now Instant) []byte {
 	l, s := &g.Limits[i], &g.States[i]
 	switch {
 	case l.IsLogged() && l.Burst > MaxLogged:
-		return g.Log.counters(l, *s, now).append(b, now)
+		return g.AppendEntries(b, i, now)
 	case l.IsLogged():
 		return g.Log.appendEntries(b, 0, *s, max(-s.Tokens-maxWrittenDebt, 0), now)
 	}
@@ -120,8 +119,7 @@ func (s *State) clamp(l *Limit) {
 // distinguishes it from the first of two counters, which is never that large.
 const EntriesFollow = 4 * MaxTokens
 
-// AppendEntries is like AppendState, but encodes a sliding window above MaxLogged losslessly, as
-// its log entries. Older versions cannot read this form.
+// AppendEntries is AppendState for a sliding window above MaxLogged. Release 0.1 cannot read this form.
 func (g *Group) AppendEntries(b []byte, i int, now Instant) []byte {
 	return g.Log.appendEntries(b, EntriesFollow, g.States[i], 0, now)
 }

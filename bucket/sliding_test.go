@@ -97,9 +97,9 @@ func TestLargeWindowAdmitsNoMore(t *testing.T) {
 // moved returns the group as another node reads it, whose clock shows another time.
 func moved(t *rapid.T, g *bucket.Group, now bucket.Instant, entries bool) *bucket.Group {
 	g.Refill(now, 0)
-	b := g.AppendState(nil, 0, now)
+	b := g.AppendCounters(nil, 0, now)
 	if entries {
-		b = g.AppendEntries(nil, 0, now)
+		b = g.AppendState(nil, 0, now)
 	}
 	read := newWindow(g.Limits[0])
 	if rest, err := read.ReadState(b, 0, now); err != nil || len(rest) > 0 {
@@ -157,7 +157,7 @@ func TestCountersCountNoLess(t *testing.T) {
 			g.Debit(now, l.Burst, nil)
 		}
 		g.Refill(now, 0)
-		count, before, ago := countersOf(t, g.AppendState(nil, 0, now))
+		count, before, ago := countersOf(t, g.AppendCounters(nil, 0, now))
 		for range 20 {
 			at := rapid.Int64Range(0, int64(l.Per)-1).Draw(t, "later")
 			counted := count + scaled(before, int64(l.Per)-ago-at, int64(l.Per))

@@ -90,7 +90,7 @@ func TestEveryAlgorithm(t *testing.T) {
 				tb, other = other, tb
 				tb.Open(0, 2)
 				for _, m := range model {
-					read(rt, m, now)
+					m.Refill(now, 0)
 				}
 			case 2: // whole
 				tb.Close(0)
@@ -158,22 +158,6 @@ func forgetNew(model map[bucket.ID]*bucket.Group, now bucket.Instant) {
 	for id, m := range model {
 		if m.IsNew(now) {
 			delete(model, id)
-		}
-	}
-}
-
-// read makes a group what is read of it from bytes, which is less exact for large sliding windows.
-func read(t *rapid.T, m *bucket.Group, now bucket.Instant) {
-	m.Refill(now, 0)
-	for i := range m.Limits {
-		if m.Limits[i].Burst <= bucket.MaxLogged {
-			continue
-		}
-		b := m.AppendState(nil, i, now)
-		one := bucket.Group{Limits: m.Limits[i : i+1], States: m.States[i : i+1], Wall: m.Wall, Log: m.Log}
-		one.Drop()
-		if _, err := m.ReadState(b, i, now); err != nil {
-			t.Fatal(err)
 		}
 	}
 }
