@@ -65,10 +65,15 @@ func (c Customers) Charge(ctx context.Context, id string, req policy.Request) (p
 	if err := identity.ActFor(c.n.Policies(), id, &req); err != nil {
 		return policy.Decision{}, err
 	}
-	return c.n.Check(ctx, req)
+	d, err := c.n.Check(ctx, req)
+	if req.Refund {
+		c.n.admin.Customers.RecordRefund(ctx, id, &req, &d, err)
+	}
+	return d, err
 }
 
 // Refund is Charge with Request.Refund. It also undoes a check that had one of the customer's API keys.
+// Each call is audited.
 func (c Customers) Refund(ctx context.Context, id string, req policy.Request) (policy.Decision, error) {
 	req.Refund = true
 	return c.Charge(ctx, id, req)

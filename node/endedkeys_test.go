@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net/netip"
 	"reflect"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -190,4 +191,22 @@ func TestRepeatedRotationKeepsTheExpiry(t *testing.T) {
 			rotate(0, end)
 		}
 	})
+}
+
+func TestRefundByIDIsAudited(t *testing.T) {
+	n := start(t, Config{Policies: set(t, endedKeysText)})
+	refunds := func() []AuditRecord {
+		all := n.Audit(t.Context(), time.Time{}, 100).Records
+		return slices.DeleteFunc(all, func(r AuditRecord) bool { return r.Action != "customer.refund" })
+	}
+	req := policy.Request{Policy: "api", Cost: 30, ID: "job"}
+	_, charged := n.Customers().Charge(t.Context(), "acme", req)
+	_, refunded := n.Customers().Refund(t.Context(), "acme", req)
+	got := refunds()
+	if len(got) != 1 || got[0].Key[0] != "acme" || got[0].Outcome != "done" || got[0].After != `refund of cost 30, request "job"` {
+		t.Fatalf("got %+v: %v, %v", got, charged, refunded)
+	}
+	if _, err := n.Customers().Erase(t.Context(), "acme"); err != nil || refunds()[0].Key != nil {
+		t.Errorf("after erasure: %+v, %v", refunds(), err)
+	}
 }

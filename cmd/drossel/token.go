@@ -89,6 +89,10 @@ or none answered.`,
 				fmt.Fprintln(cmd.ErrOrStderr(), "drossel: this is the first token: non-loopback listeners now require one "+
 					"(use --anonymous-roles check,read while you roll tokens out)")
 			}
+			if rate != "" && role != string(access.Check) {
+				fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning: --rate limits only the calls of the role check. "+
+					"It does not limit reads, changes, or charges and refunds by a customer's ID")
+			}
 			return reportTokenChange(cmd.ErrOrStderr(), &created.TokenChange)
 		},
 	}

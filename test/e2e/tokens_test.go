@@ -218,3 +218,11 @@ policies: {all: {when: {route: "/pages/*"}, key: [ip, route], limits: [{rate: 1/
 		}
 	})
 }
+
+func TestTokenRateNamesItsScope(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
+	d := startSwift(t, "--policy", file(t, "limits.yaml", policies))
+	run(t, "token", "new", "ops", "--role", "admin", "--addr", d.http).wants(t, 0)
+	run(t, "token", "new", "shop", "--role", "customers", "--rate", "1/h", "--addr", d.http).wants(t, 0, "does not limit")
+}
