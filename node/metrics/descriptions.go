@@ -239,7 +239,7 @@ var (
 func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 	descs := []*prometheus.Desc{
 		checks, checksForwarded, checksDegraded, checksByFallback, checksDecided, shadowChecks, checksWithoutLimit,
-		checksAPIKey, requestIDsUnremembered, checksMisspeltTier, checksTimedOut, forwardFaults, forwardDuration,
+		checksAPIKey, requestIDsUnremembered, lostAnswers, checksMisspeltTier, checksTimedOut, forwardFaults, forwardDuration,
 		checksServed, checksOtherRing, checksRelayed, checksOtherLimits, checksParked, checksRejected,
 
 		policyOutdatedMembers, policyRevision, policyChanges, policyRefused, breakerOpen,
