@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node"
@@ -27,10 +28,14 @@ const (
 	settingsForget = 4 * time.Second
 	settingsYAML   = `
 version: 1
-api_keys: {}
+api_keys: {except: [wallet, plan, tenant]}
 customers: {attribute: tenant}
 policies:
   prepaid: {key: [tenant], limits: {requests: {credits: 5}}}
+  wallet: {key: [account], limits: {requests: {credits: 0}}}
+  plan: {key: [account], limits: [{quota: 1000000000000000/year}]}
+  user: {key: [user], limits: {requests: 100/s}}
+  tenant: {key: [tenant], limits: {requests: 100/s}}
   api: {key: [tenant], limits: {requests: 100/s}}
 `
 )
@@ -44,6 +49,10 @@ type settingsCluster struct {
 	gossip   roster
 	diskless bool
 	seats    int // 0 is the default
+
+	partitions int
+	founder    string       // a node that is its own only seed
+	readTime   atomic.Int64 // how long a disk takes for a page of entries
 
 	dirs     map[string]*dataDir
 	running  map[string]*settingsNode
@@ -59,8 +68,16 @@ type dataDir struct {
 // A mount is a dataDir as one process sees it. A killed process writes nothing more.
 type mount struct {
 	*dataDir
-	killed atomic.Bool
-	hung   atomic.Bool
+	killed   atomic.Bool
+	hung     atomic.Bool
+	readTime *atomic.Int64
+}
+
+func (m *mount) Entries(after bucket.ID, most int) ([]table.Entry, error) {
+	if most > 1 {
+		time.Sleep(time.Duration(m.readTime.Load()))
+	}
+	return m.dataDir.Entries(after, most)
 }
 
 func (m *mount) unlessKilled(write func() error) error {
@@ -106,6 +123,7 @@ func newSettingsCluster(t *testing.T) *settingsCluster {
 		t.Fatal(err)
 	}
 	c := &settingsCluster{t: t, policies: set, dirs: map[string]*dataDir{}, running: map[string]*settingsNode{}}
+	c.partitions = 23
 	c.network = &mem.Network{
 		After: func(d time.Duration, do func()) { time.AfterFunc(d, do) },
 		Delay: func(string, string) time.Duration { return time.Millisecond },
@@ -134,14 +152,17 @@ func (c *settingsCluster) start(names ...string) {
 			c.dirs[name] = new(dataDir)
 		}
 		cfg := node.Config{
-			Name: name, Policies: c.policies, Deadline: 200 * time.Millisecond, Ring: ring.Params{Partitions: 23},
+			Name: name, Policies: c.policies, Deadline: 200 * time.Millisecond, Ring: ring.Params{Partitions: c.partitions},
 			JoinTimeout: 2 * time.Second, Forget: settingsForget, Heal: settingsHeal, TableBytes: 4 << 20, MaxOwners: c.seats,
 			Connect: func(own transport.Hello, secret []byte) (node.Network, node.Membership) {
 				self := ring.Member{ID: own.ID, Boot: own.Boot, Peer: own.ID, State: ring.Joining}
 				return c.network.Node(own.ID, own, secret), c.gossip.join(self)
 			},
 		}
-		n := &settingsNode{mount: &mount{dataDir: c.dirs[name]}, done: make(chan struct{})}
+		if name == c.founder || len(c.dirs) == 1 && len(names) == 1 {
+			cfg.Expect = 1
+		}
+		n := &settingsNode{mount: &mount{dataDir: c.dirs[name], readTime: &c.readTime}, done: make(chan struct{})}
 		if !c.diskless {
 			cfg.Store, cfg.Groups = n.mount, n.mount
 		}
@@ -261,5 +282,5 @@ func (c *settingsCluster) isSettled() bool {
 			return false
 		}
 	}
-	return open == 23
+	return open == c.partitions
 }

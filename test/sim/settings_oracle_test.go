@@ -77,6 +77,7 @@ type customerRecord struct {
 	id        string
 	day       register[int]
 	suspended register[bool]
+	changedAt *node.Node // of the suspension
 }
 
 func (c *customerRecord) change(ctx context.Context, n *node.Node, r *rand.Rand) error {
@@ -88,6 +89,7 @@ func (c *customerRecord) change(ctx context.Context, n *node.Node, r *rand.Rand)
 	}
 	err := n.Customers().Change(ctx, change)[0].Err
 	if change.Suspended != nil {
+		c.changedAt = n
 		c.suspended.note(*change.Suspended, err)
 	} else {
 		c.day.note(*change.BillingDay, err)
@@ -104,9 +106,10 @@ func (c *customerRecord) read(ctx context.Context, n *node.Node) (string, bool, 
 
 // A storedAPIKey is given to one user after another, and revoked in between. The user "" means revoked.
 type storedAPIKey struct {
-	text  string
-	user  register[string]
-	users int
+	text      string
+	user      register[string]
+	users     int
+	changedAt *node.Node
 }
 
 func (k *storedAPIKey) change(ctx context.Context, n *node.Node, r *rand.Rand) error {
@@ -116,6 +119,7 @@ func (k *storedAPIKey) change(ctx context.Context, n *node.Node, r *rand.Rand) e
 		key.User = fmt.Sprint("user", k.users)
 	}
 	err := n.SetAPIKeys(ctx, []policy.APIKey{key})[0].Err
+	k.changedAt = n
 	k.user.note(key.User, err)
 	return err
 }

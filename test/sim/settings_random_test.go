@@ -17,19 +17,21 @@ import (
 // A history is a random sequence of faults and changes of settings.
 type history struct {
 	*settingsOracle
-	wiped []string             // the nodes whose disks were destroyed
-	lost  map[bucket.ID]uint64 // the entries on those disks
+	wiped    []string             // the nodes whose disks were destroyed
+	lost     map[bucket.ID]uint64 // the entries on those disks
+	accounts []*account
 }
 
-// TestSettingsHistories mixes changes of settings with kills, partitions, graceful stops, lost and old disks,
-// and scaling. -fleets N runs N histories, and -seed N one.
+// TestSettingsHistories mixes changes of settings, spending, and requests of blocked customers with kills,
+// partitions, stalls, graceful stops, scaling, second clusters, imports, and lost, damaged and late disks.
+// -fleets N runs N histories, and -seed N one, or the first of them.
 func TestSettingsHistories(t *testing.T) {
 	first, count := uint64(1), uint64(machine.Seeds(2, 10, 40))
 	if *fleets != 0 {
 		count = uint64(*fleets)
 	}
 	if *seed != 0 {
-		first, count = *seed, 1
+		first, count = *seed, uint64(max(*fleets, 1))
 	}
 	for s := first; s < first+count; s++ {
 		t.Run(fmt.Sprint("seed ", s), func(t *testing.T) {
@@ -67,20 +69,31 @@ func TestSettingsWithGuests(t *testing.T) {
 func playHistory(t *testing.T, seed uint64) {
 	c := newSettingsCluster(t)
 	c.diskless = seed%8 == 0
-	size := []int{3, 5, 3, 4, 2}[seed%5]
+	size := []int{3, 5, 3, 4, 2, 1, 3}[seed%7]
 	if c.diskless {
 		size = 5
 	}
-	h := &history{settingsOracle: newSettingsOracle(c, seed, nodeNames(size)...), lost: map[bucket.ID]uint64{}}
+	if seed%21 == 9 {
+		c.partitions = manyPartitions
+	}
+	h := newHistory(c, seed, size)
 	for range 7 {
-		if c.diskless {
+		switch {
+		case c.diskless:
 			h.disklessFault()
-		} else {
+		case h.random.IntN(7) == 0:
+			h.finish()
+			episodes[h.random.IntN(len(episodes))].play(h)
+		default:
 			h.fault()
 		}
+		h.useCredentials()
 		h.pause()
 		h.readAll(h.ready()...)
+		h.readBalances()
 		if h.random.IntN(4) > 0 {
+			h.spendAll(h.ready()...)
+			h.useCredentials()
 			h.changeAll(h.ready()...)
 		}
 		if t.Failed() {
@@ -88,6 +101,15 @@ func playHistory(t *testing.T, seed uint64) {
 		}
 	}
 	h.finish()
+}
+
+func newHistory(c *settingsCluster, seed uint64, size int) *history {
+	h := &history{settingsOracle: newSettingsOracle(c, seed, nodeNames(size)...), lost: map[bucket.ID]uint64{}}
+	for i := 0; i < 8 && !c.diskless; i++ {
+		h.accounts = append(h.accounts, &account{key: fmt.Sprint("account", i)})
+	}
+	h.spendAll(h.names()...)
+	return h
 }
 
 // pause waits for no time, a moment, a failover, or longer than Forget and Heal.
@@ -128,6 +150,9 @@ func (h *history) fault() {
 	case kind == 8: // one after the other, with changes in between
 		for _, name := range h.some(running, 10) {
 			h.changeAll(h.ready()...)
+			if len(h.running) == 1 {
+				h.spendAll(h.ready()...)
+			}
 			h.stop(name)
 		}
 	case kind < 11 && len(h.isolated) > 0:
@@ -138,11 +163,7 @@ func (h *history) fault() {
 		h.startEmpty(fmt.Sprint("n", len(h.dirs)+1))
 	case kind == 12 && h.hasCluster() && len(stopped) > 0:
 		name := h.some(stopped, 1)[0]
-		for id, number := range h.newest([]string{name}) {
-			h.lost[id] = max(h.lost[id], number)
-		}
-		h.say("the disk of %s is lost", name)
-		h.wiped = append(h.wiped, name)
+		h.wipe(name)
 		h.startEmpty(name)
 	default: // a power failure, which may last until deletions are forgotten
 		h.kill(running...)
@@ -150,6 +171,19 @@ func (h *history) fault() {
 			time.Sleep(table.RemovedFor + 24*time.Hour)
 		}
 		h.start(h.some(running, 10)...)
+	}
+}
+
+// wipe destroys the disk of a stopped node.
+func (h *history) wipe(name string) {
+	for id, number := range h.newest([]string{name}) {
+		h.lost[id] = max(h.lost[id], number)
+	}
+	h.say("the disk of %s is lost", name)
+	h.wiped = append(h.wiped, name)
+	h.dirs[name] = new(dataDir)
+	for _, a := range h.accounts {
+		a.loseDisk(name)
 	}
 }
 
@@ -205,4 +239,5 @@ func (h *history) finish() {
 		h.excuse(h.lost)
 	}
 	h.wantAll()
+	h.wantAccounts()
 }

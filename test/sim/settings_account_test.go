@@ -1,0 +1,192 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node"
+)
+
+const (
+	// crashBound is how much usage the guarantees let a crash of all nodes forget.
+	crashBound = time.Second
+	// payment is more than an account ever spends.
+	payment = 1 << 47
+)
+
+// An operation is a payment, or a check of an account.
+type operation struct {
+	possible bool // it may count
+	// copies is the least number of disks that have it, among those of nodes. While there is one, it must count.
+	copies int
+	nodes  []string
+}
+
+// A tally lists the checks of one limit. Check i costs 3^i, so the usage tells how often each has counted.
+type tally []operation
+
+func (t tally) nextCost() int64 { return int64(math.Pow(3, float64(len(t)))) }
+
+func (t tally) differs(what string, used int64) (difference string) {
+	for i, op := range t {
+		if times := used % 3; times > 1 || times == 1 && !op.possible || times == 0 && op.copies > 0 {
+			difference += fmt.Sprintf("check %d of %s counts %d times; ", i, what, times)
+		}
+		used /= 3
+	}
+	if used != 0 {
+		difference += what + " has more usage than all checks together; "
+	}
+	return difference
+}
+
+// An account has prepaid credits and a quota.
+type account struct {
+	key            string
+	payments       []operation
+	credits, quota tally
+}
+
+func (a *account) loseDisk(name string) {
+	for _, ops := range [][]operation{a.payments, a.credits, a.quota} {
+		for i := range ops {
+			if len(ops[i].nodes) > 1 || slices.Contains(ops[i].nodes, name) {
+				ops[i].copies--
+			}
+		}
+	}
+}
+
+// spend pays, and then uses both limits. done describes an operation that has succeeded.
+func (a *account) spend(ctx context.Context, n *node.Node, done operation) {
+	check := func(t *tally, name string, isKnown bool) bool {
+		d, err := n.Check(context.WithoutCancel(ctx), policy.Request{Policy: name, Key: a.key, Cost: t.nextCost()})
+		op := operation{possible: err != nil || d.Allowed || d.Degraded} // an answer may be lost
+		if err == nil && d.Allowed && !d.Degraded && isKnown {
+			op = done
+		}
+		*t = append(*t, op)
+		return op.copies > 0
+	}
+	top := policy.TopUp{Policy: "wallet", Key: a.key, Amount: fmt.Sprint(payment), ID: fmt.Sprint(len(a.payments))}
+	a.payments = append(a.payments, operation{possible: true})
+	if _, err := n.AddCredits(ctx, top); err == nil {
+		a.payments[len(a.payments)-1] = done
+	}
+	check(&a.credits, "wallet", true)
+	// What a quota admits while its partition waits for disks may be lost in a further crash.
+	_, _, err := n.Limits(ctx, policy.KeyLimits{Policy: "plan", Key: a.key})
+	check(&a.quota, "plan", err == nil)
+}
+
+func (a *account) readBalance(ctx context.Context, n *node.Node) (difference string, err error) {
+	usage, err := n.Usage(ctx, policy.Request{Policy: "wallet", Key: a.key})
+	if err != nil {
+		return "", err
+	}
+	granted, _ := strconv.ParseInt(usage.Limits[0].Credits.Granted, 10, 64)
+	used, err := strconv.ParseInt(usage.Limits[0].Credits.Used, 10, 64)
+	confirmed := slices.DeleteFunc(slices.Clone(a.payments), func(op operation) bool { return op.copies <= 0 })
+	if paid := int(granted / payment); paid < len(confirmed) || paid > len(a.payments) {
+		difference = fmt.Sprintf("%s has %d payments, want %d to %d; ", a.key, paid, len(confirmed), len(a.payments))
+	}
+	return difference + a.credits.differs(a.key+"'s credits", used), err
+}
+
+func (a *account) readQuota(ctx context.Context, n *node.Node) (difference string, err error) {
+	usage, err := n.Usage(ctx, policy.Request{Policy: "plan", Key: a.key})
+	if err != nil {
+		return "", err
+	}
+	used, err := usage.Limits[0].Used.Int64()
+	return a.quota.differs(a.key+"'s quota", used), err
+}
+
+// eachAccount calls do for all accounts concurrently, each at a random one of the nodes.
+func (h *history) eachAccount(names []string, do func(context.Context, *account, *node.Node)) {
+	if len(names) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(h.t.Context(), 800*time.Millisecond)
+	defer cancel()
+	var calls sync.WaitGroup
+	for _, a := range h.accounts {
+		n := h.running[names[h.random.IntN(len(names))]].Node
+		calls.Go(func() { do(ctx, a, n) })
+	}
+	calls.Wait()
+}
+
+// spendAll uses every account, and then waits for the crash bound, so that no later fault excuses a loss.
+func (h *history) spendAll(names ...string) {
+	if len(h.accounts) == 0 || len(names) == 0 {
+		return
+	}
+	h.say("check %d at %s", len(h.accounts[0].credits), names)
+	h.eachAccount(names, func(ctx context.Context, a *account, n *node.Node) {
+		a.spend(ctx, n, operation{possible: true, copies: min(len(names), 2), nodes: names})
+	})
+	time.Sleep(crashBound)
+}
+
+// judge reads one limit of each account, and returns how many were unavailable.
+func (h *history) judge(read func(*account, context.Context, *node.Node) (string, error)) int64 {
+	var unavailable atomic.Int64
+	h.eachAccount(h.ready(), func(ctx context.Context, a *account, n *node.Node) {
+		if difference, err := read(a, ctx, n); err != nil {
+			unavailable.Add(1)
+		} else if difference != "" {
+			h.t.Errorf("%s at %s: %s", time.Now().Format("15:04:05.000"), n.Name(), difference)
+		}
+	})
+	return unavailable.Load()
+}
+
+// readBalances requires each balance to be right or unavailable.
+func (h *history) readBalances() (unavailable int64) { return h.judge((*account).readBalance) }
+
+// wantAccounts requires all balances and quotas to become available, and to be right.
+func (h *history) wantAccounts() {
+	h.t.Helper()
+	for began := time.Now(); h.readBalances() > 0 || h.judge((*account).readQuota) > 0; {
+		if time.Since(began) > 10*time.Second {
+			h.t.Fatalf("some accounts stay unavailable; the nodes wait for %v", h.awaited())
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+}
+
+// useCredentials sends a request of each API key and customer to each node. The node that has confirmed a
+// revocation or a suspension must never admit it.
+func (h *history) useCredentials() {
+	var calls sync.WaitGroup
+	for _, name := range h.ready() {
+		n := h.running[name].Node
+		use := func(isBlocked bool, attributes map[string]string, policyName string) {
+			calls.Go(func() {
+				d, err := n.Check(h.t.Context(), policy.Request{Policy: policyName, Attributes: attributes})
+				if err == nil && d.Allowed && isBlocked {
+					h.t.Errorf("%s has blocked %v, and admits it: %+v", name, attributes, d)
+				}
+			})
+		}
+		for _, s := range h.settings {
+			switch s := s.(type) {
+			case *storedAPIKey:
+				isRevoked := s.changedAt == n && slices.Max(s.user) == ""
+				use(isRevoked, map[string]string{"api_key": s.text}, "user")
+			case *customerRecord:
+				isSuspended := s.changedAt == n && !slices.Contains(s.suspended, false)
+				use(isSuspended, map[string]string{"tenant": s.id}, "tenant")
+			}
+		}
+	}
+	calls.Wait()
+}

@@ -1,0 +1,300 @@
+package sim
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/store"
+)
+
+// manyPartitions is more than a node recovers at once.
+const manyPartitions = 307
+
+// episodes are sequences of faults that chance would rarely produce. Each begins with a healthy cluster.
+var episodes = []struct {
+	name string
+	play func(*history)
+}{
+	{"an empty seed starts first", (*history).emptySeed},
+	{"two clusters restart as one", (*history).restartTwoClusters},
+	{"two running clusters meet", (*history).joinTwoClusters},
+	{"an empty node leads a restart", (*history).emptyLeader},
+	{"a disk is days late", (*history).lateDisk},
+	{"nodes stall while they load", (*history).stallWhileLoading},
+	{"the majority returns to a minority", (*history).returnToMinority},
+	{"all databases are damaged", (*history).damageAll},
+	{"a backup is imported late", (*history).importLate},
+	{"disks return after a restore", (*history).returnAfterRestore},
+}
+
+func TestSettingsEpisodes(t *testing.T) {
+	for _, e := range episodes {
+		t.Run(e.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newSettingsCluster(t)
+				if strings.Contains(e.name, "stall") {
+					c.partitions = manyPartitions
+				}
+				h := newHistory(c, 1, 3)
+				h.changeAll(h.names()...)
+				e.play(h)
+				h.finish()
+				h.powerOff() // nothing is merged twice
+				h.finish()
+			})
+		})
+	}
+}
+
+// powerOff kills all nodes, and returns their names.
+func (h *history) powerOff() []string {
+	time.Sleep(crashBound)
+	names := h.names()
+	h.kill(names...)
+	time.Sleep(deadAfter + time.Second)
+	return names
+}
+
+// newName returns the name of a new node with an empty disk.
+func (h *history) newName() string {
+	name := fmt.Sprint("n", len(h.dirs)+1)
+	h.dirs[name] = new(dataDir)
+	return name
+}
+
+// found starts a node that is its own only seed, while no other runs.
+func (h *history) found(name string) {
+	h.founder = name
+	h.start(name)
+	h.founder = ""
+	h.settle()
+}
+
+// useSecondCluster changes everything in a cluster that has none of the data. A suspension or revocation on
+// either side is then expected to stay.
+func (h *history) useSecondCluster() {
+	for _, s := range h.settings {
+		switch s := s.(type) {
+		case *customerRecord:
+			before := s.suspended
+			s.suspended = register[bool]{false}
+			defer func() { s.suspended = s.suspended.with(before, true) }()
+		case *storedAPIKey:
+			before := s.user
+			defer func() { s.user = s.user.with(before, "") }()
+		}
+	}
+	h.wantChanges(len(h.settings))
+	h.spendAll(h.names()...)
+}
+
+// with returns the values of r after a merge with an earlier version, in which one value prevails.
+func (r register[T]) with(earlier register[T], prevails T) register[T] {
+	if !slices.ContainsFunc(earlier, func(v T) bool { return v != prevails }) {
+		return earlier
+	}
+	if slices.Contains(earlier, prevails) {
+		return append(r, prevails)
+	}
+	return r
+}
+
+// meet starts all nodes, and gives them the time to merge.
+func (h *history) meet() {
+	h.isolate()
+	h.start(h.stopped()...)
+	h.settle()
+	time.Sleep(3 * time.Second)
+}
+
+func (h *history) emptySeed() {
+	names := h.powerOff()
+	if len(names) > 1 {
+		h.wipe(names[0])
+		h.found(names[0])
+	} else {
+		h.found(h.newName())
+	}
+	h.useSecondCluster()
+	h.meet()
+}
+
+func (h *history) restartTwoClusters() {
+	h.powerOff()
+	h.found(h.newName())
+	h.useSecondCluster()
+	h.powerOff()
+	h.meet()
+}
+
+func (h *history) joinTwoClusters() {
+	names := h.powerOff()
+	other := h.newName()
+	h.found(other)
+	h.useSecondCluster()
+	h.isolate(other)
+	h.start(names...)
+	time.Sleep(3 * time.Second)
+	h.spendAll(names...)
+	h.spendAll(other)
+	h.meet()
+}
+
+// stopInTurn stops all nodes, and spends at the last. It returns the others.
+func (h *history) stopInTurn() []string {
+	names := h.names()
+	others := names[:len(names)-1]
+	for _, name := range others {
+		h.stop(name)
+	}
+	h.spendAll(h.names()...)
+	h.stop(h.names()...)
+	return others
+}
+
+func (h *history) emptyLeader() {
+	others := h.stopInTurn()
+	if len(others) > 1 {
+		h.wipe(others[0])
+	}
+	h.start(others...)
+	time.Sleep(8 * time.Second)
+}
+
+func (h *history) lateDisk() {
+	others := h.stopInTurn()
+	for range 2 {
+		h.start(others...)
+		time.Sleep(5 * time.Second)
+		h.spendAll(h.ready()...)
+		h.powerOff()
+		time.Sleep(time.Duration(25+h.random.IntN(100)) * time.Hour)
+	}
+}
+
+// stallWhileLoading restarts all nodes but one, which is enough for every setting and balance.
+func (h *history) stallWhileLoading() {
+	if len(h.running) < 3 {
+		return
+	}
+	names := h.powerOff()[1:]
+	h.readTime.Store(int64(250 * time.Millisecond))
+	h.start(names...)
+	for range 6 {
+		time.Sleep(time.Duration(400+h.random.IntN(400)) * time.Millisecond)
+		h.isolate(names[:len(names)/2]...)
+		time.Sleep(500 * time.Millisecond)
+		h.isolate()
+	}
+	h.readTime.Store(0)
+	h.wantAll()
+	h.wantAccounts()
+}
+
+func (h *history) returnToMinority() {
+	names := h.names()
+	h.isolate(names[0])
+	time.Sleep(settingsHeal + 3*time.Second)
+	h.spendAll(names[1:]...)
+	h.kill(names[1:]...)
+	h.isolate()
+}
+
+// withStore copies the disk of a stopped node into a real data directory, calls change, and copies it back.
+func (h *history) withStore(name string, change func(dir string) error) {
+	must := func(errs ...error) {
+		h.t.Helper()
+		if err := errors.Join(errs...); err != nil {
+			h.t.Fatal(err)
+		}
+	}
+	d, dir := h.dirs[name], h.t.TempDir()
+	s, err := store.Open(dir, nil)
+	must(err)
+	_, err = s.KeepBatches(d.batches)
+	must(err, s.KeepClusterVersion(node.LatestClusterVersion), s.KeepRoster(d.roster))
+	must(s.KeepEntries(slices.Collect(maps.Values(d.entries))), s.Close(), change(dir))
+
+	s, err = store.Open(dir, nil)
+	must(err)
+	d.entries, d.batches = nil, nil
+	entries, err := s.Entries(bucket.ID{}, math.MaxInt)
+	must(err, d.KeepEntries(entries))
+	d.roster, err = s.Roster()
+	must(err, s.Batches(func(b node.Batch) error {
+		d.batches = append(d.batches, b)
+		return nil
+	}), s.Close())
+}
+
+// backUp returns a function that imports the cluster's present state into the disk of a stopped node.
+func (h *history) backUp() (restore func(name string)) {
+	var file bytes.Buffer
+	if _, err := store.Backup(h.t.Context(), h.running[h.names()[0]].Node, &file); err != nil {
+		h.t.Fatal(err)
+	}
+	return func(name string) {
+		h.say("import into %s", name)
+		h.withStore(name, func(dir string) error {
+			_, err := store.Import(bytes.NewReader(file.Bytes()), dir, nil)
+			return err
+		})
+	}
+}
+
+func (h *history) damageAll() {
+	restore := h.backUp()
+	names := h.powerOff()
+	for _, name := range names {
+		h.say("the database of %s is damaged", name)
+		h.withStore(name, func(dir string) error { return os.Truncate(filepath.Join(dir, "drossel.db"), 10_000) })
+	}
+	h.start(names...)
+	h.settle()
+	h.readAll(names...)
+	h.readBalances()
+	h.wantChanges(0)
+	for _, name := range h.powerOff() {
+		restore(name)
+	}
+	h.meet()
+}
+
+func (h *history) importLate() {
+	restore := h.backUp()
+	names := h.powerOff()
+	for _, name := range names {
+		h.dirs[name] = new(dataDir)
+	}
+	h.found(names[0])
+	h.useSecondCluster()
+	for range 2 {
+		h.powerOff()
+		restore(names[0])
+		h.found(names[0])
+	}
+	h.meet()
+}
+
+func (h *history) returnAfterRestore() {
+	restore := h.backUp()
+	h.spendAll(h.names()...)
+	h.powerOff()
+	name := h.newName()
+	restore(name)
+	h.found(name)
+	h.spendAll(name)
+	h.meet()
+}
