@@ -17,6 +17,8 @@ func (c keyCustody) Access(part int) keystore.Access {
 	switch c.n.parts.Custody().State(part) {
 	case custody.Isolated:
 		return keystore.ReadOnly
+	case custody.Salvaged:
+		return keystore.Salvaged
 	case custody.Unknown:
 		return keystore.NoAccess
 	}

@@ -320,7 +320,8 @@ func TestOverridesSurviveRestart(t *testing.T) {
 		}
 	}
 	disk.err = errors.New("disk full")
-	if r := store(t, next, "eve", `{"tier": "gold"}`); r.Kept {
+	unsaved := policy.KeyLimits{Policy: "api", Key: "eve", Text: `{"tier": "gold"}`}
+	if r := next.SetLimits(t.Context(), []policy.KeyLimits{unsaved})[0]; r.Kept || !errors.Is(r.Err, policy.ErrUnavailable) {
 		t.Errorf("%+v, though it could not be kept", r)
 	}
 	disk.err = nil

@@ -33,10 +33,10 @@ func (t *Table) Expired(part int, now bucket.Instant, into []Entry) []Entry {
 	}
 	es.nextExpiry = math.MaxInt64
 	for id, e := range es.byID {
-		at := expiryOf(e.text)
+		at := expiryOf(e.text())
 		es.nextExpiry = min(es.nextExpiry, at)
 		if at <= micros {
-			into = append(into, Entry{id, e.number, e.text})
+			into = append(into, Entry{id, e.number, e.text()})
 		}
 	}
 	return into

@@ -185,15 +185,15 @@ func (x *exporter) writeSlot(p *partition, slot []uint64) {
 }
 
 func (x *exporter) writeEntry(id bucket.ID, e entry) {
-	n, known := x.texts[e.text]
+	n, known := x.texts[e.stored]
 	if !known {
 		n = uint64(len(x.texts))
-		x.texts[e.text] = n
+		x.texts[e.stored] = n
 	}
 	x.blob = binary.AppendUvarint(x.blob, n<<kindBits|blobEntry)
 	if !known {
-		x.blob = binary.AppendUvarint(x.blob, uint64(len(e.text)))
-		x.blob = append(x.blob, e.text...)
+		x.blob = binary.AppendUvarint(x.blob, uint64(len(e.stored)))
+		x.blob = append(x.blob, e.stored...)
 	}
 	key := id.Bytes()
 	x.blob = append(x.blob, key[:]...)

@@ -26,6 +26,7 @@ func (t *Table) Import(part int, blob []byte, now bucket.Instant) error {
 }
 
 func (t *Table) readBlob(part int, blob []byte, now bucket.Instant, most overflow) error {
+	blob = withoutLabel(blob)
 	in := importer{table: t, p: &t.parts[part], now: now, most: most, reader: reader{wire.New(blob, ErrBlob)}}
 	defer in.release()
 	in.readHeader()

@@ -322,7 +322,7 @@ func (s usageSums) corrections(ownerLost bool) (all []Correction) {
 				cost = sum.value * int64(btoi(cost > 0))
 			case cost < 0 && sum.leased: // the holder may have returned its lease to both owners
 				cost = 0
-			case cost < 0 && l.Algorithm <= bucket.Pacer: // usage is rounded up
+			case cost < 0 && l.Algorithm <= bucket.Pacer && !l.NeverRefills(): // usage is rounded up
 				cost++
 			}
 			sum.costs[i] = cost

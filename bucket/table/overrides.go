@@ -85,7 +85,7 @@ type overrideSet struct {
 
 type entry struct {
 	number uint64
-	text   string
+	stored string // see LineageMark
 }
 
 // entryText returns the text of a key's entry, or "" if it has none.
@@ -93,7 +93,7 @@ func (p *partition) entryText(id bucket.ID) string {
 	if p.overrides == nil {
 		return ""
 	}
-	return p.overrides.byID[id].text
+	return p.overrides.byID[id].text()
 }
 
 // checkOverride returns an *OtherLimits unless g matches the key's override.
@@ -146,7 +146,7 @@ func (t *Table) Unsaved(part int, into []Entry) []Entry {
 	}
 	for _, id := range p.overrides.unsaved {
 		if e, ok := p.overrides.byID[id]; ok {
-			into = append(into, Entry{id, e.number, e.text})
+			into = append(into, Entry{id, e.number, e.stored})
 		}
 	}
 	p.overrides.unsaved = nil
@@ -184,7 +184,9 @@ func (t *Table) setEntry(p *partition, e Entry, saved bool) error {
 	if known && e.Number <= old.number {
 		return nil
 	}
-	delta := int64(len(e.Text) - len(old.text))
+	stored := e.Text
+	_, e.Text = CutLineage(stored)
+	delta := int64(len(stored) - len(old.stored))
 	if !known {
 		delta += entryBytes
 	}
@@ -199,27 +201,26 @@ func (t *Table) setEntry(p *partition, e Entry, saved bool) error {
 		return ErrFull
 	}
 	es.bytes += delta
-	if known && old.text == "" {
+	if known && old.text() == "" {
 		es.tombstones--
 	}
 	if e.Text == "" {
 		es.tombstones++
 	}
-	if known && isName(old.text) {
+	if known && isName(old.text()) {
 		es.names--
 	}
-	if isName(old.text) || isName(e.Text) {
+	if isName(old.text()) || isName(e.Text) {
 		es.changes.add(e.ID)
 	}
-	text := ""
 	if isName(e.Text) {
 		es.names++
-		text = strings.Clone(e.Text) // names are unique, so interning would not help
+		stored = strings.Clone(stored) // names are unique, so interning would not help
 	} else {
-		text = t.limits.internText(e.Text)
+		stored = t.limits.internText(stored)
 	}
-	es.byID[e.ID] = entry{e.Number, text}
-	es.nextExpiry = min(es.nextExpiry, expiryOf(text))
+	es.byID[e.ID] = entry{e.Number, stored}
+	es.nextExpiry = min(es.nextExpiry, expiryOf(e.Text))
 	if t.tracksUnsaved && !saved {
 		es.unsaved = append(es.unsaved, e.ID)
 		p.changed.hasUnsaved.Store(true)
@@ -267,7 +268,7 @@ func (t *Table) Entries(part int, do func(e Entry) bool) error {
 		return nil
 	}
 	for id, e := range p.overrides.byID {
-		if e.text != "" && !do(Entry{id, e.number, e.text}) {
+		if e.text() != "" && !do(Entry{id, e.number, e.text()}) {
 			break
 		}
 	}
@@ -283,7 +284,7 @@ func (t *Table) AppendEntries(into []Entry, part int) []Entry {
 		return into
 	}
 	for id, e := range p.overrides.byID {
-		into = append(into, Entry{id, e.number, e.text})
+		into = append(into, Entry{id, e.number, e.stored})
 	}
 	return into
 }
@@ -304,7 +305,7 @@ func (t *Table) EntryOf(part int, id bucket.ID) (e Entry, ok bool, err error) {
 	if !ok {
 		return e, false, nil
 	}
-	return Entry{id, stored.number, stored.text}, true, nil
+	return Entry{id, stored.number, stored.text()}, true, nil
 }
 
 // expireTombstones deletes the tombstones that are older than RemovedFor.
@@ -314,12 +315,13 @@ func (t *Table) expireTombstones(p *partition, now bucket.Instant) {
 	}
 	before := uint64(max(0, time.Duration(int64(now)+t.wall.Load())-RemovedFor) / time.Microsecond)
 	for id, e := range p.overrides.byID {
-		if e.number < before && e.text == "" {
+		if e.number < before && e.text() == "" {
 			delete(p.overrides.byID, id)
 			p.overrides.tombstones--
-			p.overrides.bytes -= entryBytes
-			t.bytes.Add(-entryBytes)
-			t.entriesBytes.Add(-entryBytes)
+			size := entryBytes + int64(len(e.stored))
+			p.overrides.bytes -= size
+			t.bytes.Add(-size)
+			t.entriesBytes.Add(-size)
 		}
 	}
 }

@@ -20,6 +20,17 @@ type Batch struct {
 	Blob []byte
 }
 
+// labelMark starts a stored blob that a node has labelled with its origin. The length of the label (1 byte), the
+// label and the blob proper follow.
+const labelMark = 0xfe
+
+func withoutLabel(blob []byte) []byte {
+	if len(blob) < 2 || blob[0] != labelMark {
+		return blob
+	}
+	return blob[min(2+int(blob[1]), len(blob)):]
+}
+
 // SnapshotReservations returns the request IDs of a partition, and the reservations of its durable
 // groups. wall is the wall time of now.
 func (t *Table) SnapshotReservations(part int, now bucket.Instant, wall time.Time) Batch {
@@ -36,7 +47,7 @@ func (t *Table) SnapshotReservations(part int, now bucket.Instant, wall time.Tim
 
 // HasReservations reports whether b is a non-empty result of SnapshotReservations.
 func (b Batch) HasReservations() bool {
-	r := wire.New(b.Blob, ErrBlob)
+	r := wire.New(withoutLabel(b.Blob), ErrBlob)
 	r.Byte()
 	if r.Byte() == 1 {
 		r.Int63() // how long ago the owner was lost

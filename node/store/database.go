@@ -8,10 +8,13 @@ import (
 	"os"
 	"runtime/debug"
 	"slices"
+	"strings"
 	"time"
 
 	"go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/drossel-dev/drossel/node/internal/partition/custody"
 )
 
 // lockTimeout is how long Open waits for the database's file lock. The node's previous process may
@@ -75,10 +78,20 @@ func (s *Store) replaceDatabase(d damage) (err error) {
 	if s.db, err = openBolt(s.path, &bbolt.Options{Timeout: lockTimeout}); err != nil {
 		return err
 	}
-	if err := s.initialize(); err != nil || !d.partial {
-		return err
+	err = s.initialize()
+	if err == nil && d.partial {
+		err = s.salvage(aside, d.sections)
 	}
-	return s.salvage(aside, d.sections)
+	if d.costsEntries() || err != nil {
+		err = errors.Join(err, s.changeRoster(custody.MarkDamaged))
+	}
+	return err
+}
+
+// costsEntries reports whether overrides, API keys, customer records or top-ups may be lost.
+func (d damage) costsEntries() bool {
+	hasEntries := func(section string) bool { return strings.HasPrefix(section, sectionOf(entriesBucket, nil)) }
+	return !d.partial || len(d.sections) == 0 || slices.ContainsFunc(d.sections, hasEntries)
 }
 
 // inspect opens the database and reads every record. s.db stays open only if there is neither

@@ -19,6 +19,7 @@ const balanceMark = "\x02"
 
 // countEntry counts an entry by its kind. The names of keys are not counted.
 func (s *Summary) countEntry(text string) {
+	_, text = table.CutLineage(text)
 	rest := text[min(policyOffset, len(text)):]
 	switch {
 	case !strings.HasPrefix(text, table.NameMark):

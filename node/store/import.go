@@ -11,14 +11,20 @@ import (
 	"log/slog"
 	"os"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/internal/partition/custody"
+	"github.com/drossel-dev/drossel/node/internal/settings/audit"
+	"github.com/drossel-dev/drossel/node/internal/settings/keystore"
+	"github.com/drossel-dev/drossel/transport/access"
 )
 
 // Import merges a backup or an export into dir, which may be new and which no node may have open.
-// Where both have a record, the newer one wins, so several exports can be imported in any order.
+// Where both have a record, the newer one wins, and settings that were created independently are merged.
+// So several exports can be imported in any order.
 // The node's name and the members are not imported.
 //
 // Groups and per-key overrides are only meaningful in a cluster with the same secret and the same
@@ -100,6 +106,9 @@ func Import(r io.Reader, dir string, log *slog.Logger) (sum Summary, err error) 
 			err = io.ErrUnexpectedEOF
 		}
 	}
+	if err == nil {
+		err = s.changeRoster(custody.MarkRestored)
+	}
 	if err = errors.Join(err, s.Close()); err != nil {
 		return h.Summary, wrap(err)
 	}
@@ -139,7 +148,7 @@ func (s *Store) importEntries(r io.Reader, h *exportHeader) error {
 		}
 		pending = append(pending, table.Entry{ID: idOf(e.Key), Number: e.Number, Text: e.Text})
 		if len(pending) == 4096 {
-			if err := s.KeepEntries(pending); err != nil {
+			if err := s.mergeEntries(pending); err != nil {
 				return err
 			}
 			pending = pending[:0]
@@ -149,7 +158,31 @@ func (s *Store) importEntries(r io.Reader, h *exportHeader) error {
 		h.Omitted = append(h.Omitted, fmt.Sprintf("the names of %d overrides or API keys, which an older release did "+
 			"not export intact. They apply, but are not listed: export the directory with this release", garbled))
 	}
-	return s.KeepEntries(pending)
+	return s.mergeEntries(pending)
+}
+
+// mergeEntries merges entries with the stored ones, and audits how many that has changed.
+func (s *Store) mergeEntries(entries []table.Entry) error {
+	changed := 0
+	for i, e := range entries {
+		stored, err := keystore.Stored(s, e.ID)
+		if err != nil {
+			return err
+		}
+		entries[i] = keystore.Merge(stored, e)
+		if keystore.IsNotable(entries[i], stored, e) {
+			changed++
+		}
+	}
+	if err := s.KeepEntries(entries); err != nil || changed == 0 {
+		return err
+	}
+	name, err := s.Name()
+	log := audit.New(audit.Config{Name: name, Logger: s.log, Store: s, Keep: time.Since(time.Unix(0, 0))})
+	log.Add(access.Who{}, audit.Record{
+		Action: audit.StateImport, Outcome: audit.Done, Via: audit.ViaMerge, After: fmt.Sprint("merged settings: ", changed),
+	})
+	return err
 }
 
 func (s *Store) importJournal(r io.Reader) error {

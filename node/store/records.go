@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 
@@ -31,6 +32,15 @@ func (s *Store) Roster() (r node.Roster, err error) {
 
 // KeepRoster replaces the stored list of the cluster's members.
 func (s *Store) KeepRoster(r node.Roster) error { return s.putRecord(rosterKey, r) }
+
+// changeRoster changes what the roster says about the stored settings.
+func (s *Store) changeRoster(change func(node.Roster) node.Roster) error {
+	old, err := s.Roster()
+	if r := change(old); err == nil && !bytes.Equal(r.Settings, old.Settings) {
+		return s.KeepRoster(r)
+	}
+	return err
+}
 
 // getRecord decodes a JSON record of the node bucket into dst. If the record is missing, dst is
 // left unchanged.

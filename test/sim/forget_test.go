@@ -3,6 +3,8 @@ package sim
 import (
 	"context"
 	"fmt"
+	"math"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -66,7 +68,8 @@ func TestErasedUsageDoesNotReturn(t *testing.T) {
 		}
 		time.Sleep(4 * time.Minute)
 		for name, d := range l.disks {
-			if n := len(d.batches); n > 0 {
+			isOnlyLabel := func(b node.Batch) bool { return b.Partition > math.MaxUint16 && len(b.Blob) <= 30 }
+			if n := len(slices.DeleteFunc(slices.Clone(d.batches), isOnlyLabel)); n > 0 {
 				t.Errorf("the disk of %s still has %d batches", name, n)
 			}
 		}

@@ -189,4 +189,5 @@ func (h *history) useCredentials() {
 		}
 	}
 	calls.Wait()
+	time.Sleep(time.Millisecond) // on a single node, a change would otherwise have the time of these lookups
 }

@@ -58,6 +58,36 @@ func TestSettingsEpisodes(t *testing.T) {
 	}
 }
 
+func TestMergesAreAudited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHistory(newSettingsCluster(t), 1, 2)
+		h.emptySeed()
+		merged := make(map[string]bool)
+		for _, n := range h.running {
+			for _, r := range n.Audit(t.Context(), time.Time{}, 1000).Records {
+				if r.Action == "limits.merge" && r.Name == "wallet" && r.After == "top-ups: 2" {
+					merged[r.Key[0]] = true
+				}
+			}
+		}
+		if len(merged) != len(h.accounts) {
+			t.Errorf("only the merges of %v are audited", merged)
+		}
+	})
+}
+
+// The node's seeds still list the members that have left.
+func TestLastMemberRestarts(t *testing.T) {
+	withSettings(t, 2, func(o *settingsOracle) {
+		o.stop("n2")
+		time.Sleep(time.Second)
+		o.stop("n1")
+		o.start("n1")
+		o.settle()
+		o.wantAll()
+	})
+}
+
 // powerOff kills all nodes, and returns their names.
 func (h *history) powerOff() []string {
 	time.Sleep(crashBound)

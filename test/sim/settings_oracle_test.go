@@ -89,7 +89,9 @@ func (c *customerRecord) change(ctx context.Context, n *node.Node, r *rand.Rand)
 	}
 	err := n.Customers().Change(ctx, change)[0].Err
 	if change.Suspended != nil {
-		c.changedAt = n
+		if err == nil {
+			c.changedAt = n
+		}
 		c.suspended.note(*change.Suspended, err)
 	} else {
 		c.day.note(*change.BillingDay, err)
@@ -119,7 +121,9 @@ func (k *storedAPIKey) change(ctx context.Context, n *node.Node, r *rand.Rand) e
 		key.User = fmt.Sprint("user", k.users)
 	}
 	err := n.SetAPIKeys(ctx, []policy.APIKey{key})[0].Err
-	k.changedAt = n
+	if err == nil {
+		k.changedAt = n
+	}
 	k.user.note(key.User, err)
 	return err
 }

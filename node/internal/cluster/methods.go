@@ -9,6 +9,8 @@ const (
 	AskCustody transport.Method = 80
 	// SaveEntries makes a replica write the settings that it has received to its disk.
 	SaveEntries transport.Method = 81
+	// OfferUsage tells an owner the origins of the usage on the sender's disk.
+	OfferUsage transport.Method = 82
 	// ProtectKey makes an owner whose table is full admit the key of a customer.
 	ProtectKey transport.Method = 90
 	// AnnounceHungDisk reports that the sender's disk does not answer.

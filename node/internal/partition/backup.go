@@ -16,6 +16,9 @@ var errNotOpen = errors.New("it is moving, or has not been loaded from disk yet"
 func (m *Manager) ReadComplete(part int, read func() error) error {
 	resume := m.cfg.Allowances.Suspend(context.Background(), part)
 	defer resume()
+	if m.custody.State(part) == custody.Salvaged {
+		return errors.New("its database was damaged: restore a backup, or give up what it has lost")
+	}
 	if m.machine == nil {
 		return read()
 	}

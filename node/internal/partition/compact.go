@@ -65,6 +65,9 @@ func (m *Manager) neededOnDisk() []bool {
 		inMemory := m.isOwned(part) || m.isReplica(part)
 		needed[part] = receipt == merge.Unconfirmed || receipt == merge.InMemory && !inMemory
 	}
+	for _, part := range m.OfferUsage(context.Background(), m.allPartitions()) {
+		needed[part] = true
+	}
 	return needed
 }
 

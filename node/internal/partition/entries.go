@@ -12,6 +12,7 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/base/clock"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/partition/custody"
+	"github.com/drossel-dev/drossel/node/internal/settings/lineage"
 )
 
 // Settings, the entries of a table, are stored apart from the buckets. Package custody decides whose
@@ -26,6 +27,8 @@ type Settings interface {
 	HasDisk() bool
 	// Load passes the entries that a node has stored to put. It may block.
 	Load(ctx context.Context, node string, parts []int, put func(part int, entries []table.Entry)) error
+	// Put merges loaded entries into an owned partition. saved is set if they are from this node's disk.
+	Put(part int, entries []table.Entry, saved bool)
 	// Save writes the entries that have changed to disk, and reports whether all are there.
 	Save() bool
 	// Offer sends the entries that this node has stored for a partition to its owner, which may lack
@@ -44,10 +47,15 @@ func (m *Manager) newCustody() *custody.Tracker {
 		IsOpen:  func(part int) bool { return m.partitions[part].open },
 		Changed: func(part int, marked bool) {
 			m.merger.WithholdCredits(part, marked)
+			if marked && m.partitions[part].open {
+				m.merger.Marked(part, m.custody.QuorumEnded())
+			}
 			m.noteLedgerChange(part)
 		},
-		Load: m.loadEntries,
-		Save: m.SaveRoster,
+		ReadUsage: m.merger.ReadDisks,
+		Unmarked:  m.merger.Unmarked,
+		Load:      m.loadEntries,
+		Save:      m.SaveRoster,
 		OfferAll: func() {
 			for part := range m.cfg.Partitions {
 				m.cfg.Settings.Offer(part)
@@ -89,9 +97,9 @@ func (m *Manager) loadEntries(ctx context.Context, nodes []string, parts []int, 
 			if !accepts(part) {
 				return
 			}
-			m.owned.LoadEntries(part, entries, node == m.cfg.Name)
+			m.cfg.Settings.Put(part, entries, node == m.cfg.Name)
 			for _, e := range entries {
-				if e.Text == "" && e.Number < oldest {
+				if lineage.Text(e.Text) == "" && e.Number < oldest {
 					oldTombstones[part] = append(oldTombstones[part], e)
 				}
 			}
@@ -113,7 +121,7 @@ func (m *Manager) loadEntries(ctx context.Context, nodes []string, parts []int, 
 	defer m.mu.Unlock()
 	for part, entries := range oldTombstones {
 		if accepts(part) {
-			m.owned.LoadEntries(part, entries, false)
+			m.cfg.Settings.Put(part, entries, false)
 		}
 	}
 	return slices.AppendSeq(read, maps.Keys(replies))

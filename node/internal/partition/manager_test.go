@@ -121,6 +121,8 @@ func (*fakeSettings) HasDisk() bool { return true }
 func (*fakeSettings) Save() bool    { return true }
 func (*fakeSettings) Stash()        {}
 
+func (*fakeSettings) Put(int, []table.Entry, bool) {}
+
 func (s *fakeSettings) Load(ctx context.Context, _ string, _ []int, _ func(int, []table.Entry)) error {
 	if s.loaded != nil {
 		select {

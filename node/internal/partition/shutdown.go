@@ -22,7 +22,9 @@ func (m *Manager) SaveReservations() {
 			if !m.isOwned(part) {
 				continue
 			}
-			if b := m.owned.SnapshotReservations(part, m.clock.Now(), time.Now()); b.HasReservations() && !yield(b) {
+			b := m.owned.SnapshotReservations(part, m.clock.Now(), time.Now())
+			b.Blob = append(m.labelOf(m.owned, part), b.Blob...)
+			if b.HasReservations() && !yield(b) {
 				return
 			}
 		}

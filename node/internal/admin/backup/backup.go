@@ -70,6 +70,8 @@ type Config struct {
 	Breakers *breakers.Syncer
 	History  *history.Service
 	Owned    *table.Table
+	// Label returns the bytes that must precede a blob of the partition.
+	Label func(partition int) []byte
 	// ReadComplete calls read, and fails unless Owned had the whole partition all that time.
 	ReadComplete func(partition int, read func() error) error
 }

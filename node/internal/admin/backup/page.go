@@ -63,6 +63,7 @@ func (r *Reader) servePage(_ transport.Hello, q pageRequest) (reply pageReply, e
 	}
 	err = r.cfg.ReadComplete(q.Partition, func() (err error) {
 		reply, err = readPage(r.cfg.Owned, q, r.cl.Now, pageBytes)
+		reply.Blob = append(r.cfg.Label(q.Partition), reply.Blob...)
 		return err
 	})
 	return reply, err
@@ -81,6 +82,7 @@ func readPage(t *table.Table, q pageRequest, now func() bucket.Instant, maxBytes
 			return reply, err
 		}
 		if ok {
+			e = t.StoredEntry(q.Partition, e.ID)
 			reply.Entries = append(reply.Entries, entry{e.ID, e.Number, []byte(e.Text)})
 			size += entryBytes + len(e.Text)
 		}

@@ -9,7 +9,8 @@ import (
 
 // A report is a node's answer to the owner of a marked partition.
 type report struct {
-	HasDisk bool `json:"has_disk"`
+	HasDisk bool  `json:"has_disk"`
+	Boot    int64 `json:"boot,omitempty"` // of the process
 	// Opaque is set if the node has a disk, but keeps no record of it.
 	Opaque bool `json:"opaque,omitempty"`
 	// Past is the record as it was when the node started, or last lost its quorum.
@@ -85,6 +86,9 @@ func (e *evidence) update(m *mark, part int) {
 		for node, w := range r.Past.Awaited {
 			if r.Rejoined >= m.since && w.Partitions.has(part) {
 				m.await(node, w.Since)
+				if d := m.disks[node]; d.state == awaited && w.Since != 0 && w.Since < d.since {
+					m.disks[node] = disk{awaited, w.Since}
+				}
 			}
 		}
 	}
@@ -168,7 +172,11 @@ func (e *evidence) hasOtherCopy(m mark, part int, nodes []string) bool {
 	}
 	return slices.ContainsFunc(nodes, func(node string) bool {
 		r := e.reports[node]
-		return r.Opaque || r.Past.isLegacy() || e.heldAt(&r.Past, part, m.since) || e.heldAt(&r.Current, part, m.since)
+		if c, ok := r.Past.claimAt(m.awaitedSince()); ok && e.heldAt(r.Past.Node, &c.claim, part, min(m.since, c.Until)) {
+			return true
+		}
+		return r.Opaque || r.Past.isLegacy() || e.heldAt(r.Past.Node, &r.Past.Claim, part, m.since) ||
+			e.heldAt(r.Current.Node, &r.Current.Claim, part, m.since)
 	})
 }
 
@@ -183,14 +191,14 @@ func (e *evidence) hasHalf(m mark, members []string) bool {
 	return 2*present >= len(members)
 }
 
-// heldAt reports whether a record claims a partition, and its process was not lost before a time.
-func (e *evidence) heldAt(rec *record, part int, since millis) bool {
+// heldAt reports whether a claim has a partition, and its process was not lost before a time.
+func (e *evidence) heldAt(node string, c *claim, part int, since millis) bool {
 	for _, r := range e.reports {
-		if r.Current.hasMissed(rec.Node, rec.Claim.Incarnation, since) {
+		if r.Current.hasMissed(node, c.Incarnation, since) {
 			return false
 		}
 	}
-	return rec.Claim.Partitions.has(part)
+	return c.Partitions.has(part)
 }
 
 // hasLastHolder reports whether one of the nodes was the partition's owner or replica when the cluster was
@@ -199,7 +207,10 @@ func (e *evidence) heldAt(rec *record, part int, since millis) bool {
 func (e *evidence) hasLastHolder(m mark, part int, nodes []string) bool {
 	return m.interrupted && slices.ContainsFunc(nodes, func(node string) bool {
 		holder := &e.reports[node].Past
-		c := &holder.Claim
+		c, ok := holder.claimAt(m.awaitedSince())
+		if !ok || c.Incarnation == holder.Claim.Incarnation {
+			c = earlierClaim{holder.Claim, math.MaxInt64}
+		}
 		if !e.reports[node].HasDisk || !c.Partitions.has(part) {
 			return false
 		}
@@ -207,7 +218,7 @@ func (e *evidence) hasLastHolder(m mark, part int, nodes []string) bool {
 		for _, r := range e.reports {
 			w := &r.Past
 			knewHolder := slices.Contains(w.Members, holder.Node)
-			if w.hasMissed(holder.Node, c.Incarnation, math.MaxInt64) {
+			if w.hasMissed(holder.Node, c.Incarnation, c.Until) {
 				return false
 			}
 			if r.HasDisk && w.Written != 0 && w.Created <= c.At && knewHolder && slices.Contains(c.Members, w.Node) {

@@ -19,6 +19,8 @@ const (
 	refreshInterval = millis(time.Hour / time.Millisecond)
 	// maxMissed bounds record.Missed.
 	maxMissed = 256
+	// maxEarlier bounds record.Earlier.
+	maxEarlier = 4
 )
 
 // A record describes a node's disk as of the last time that the node was part of a quorum. It is
@@ -38,6 +40,10 @@ type record struct {
 	Awaited map[string]wait `json:"awaited,omitempty"` // the disks that this node's marks wait for
 	// Volatile lists the members that have no data directory.
 	Volatile []string `json:"volatile,omitempty"`
+	// Earlier has the claims that the last processes found on the disk, oldest first. A new claim is partial
+	// while the cluster is loading.
+	Earlier []earlierClaim `json:"earlier,omitempty"`
+	Damage  damage         `json:"damage,omitempty"`
 }
 
 // A claim lists the partitions whose complete settings a process had, as their owner or replica.
@@ -48,10 +54,29 @@ type claim struct {
 	Partitions  bitSet   `json:"partitions"`
 }
 
+// An earlierClaim was current when a process started.
+type earlierClaim struct {
+	claim
+	Until millis `json:"until"`
+}
+
 // A wait lists the partitions that wait for one disk.
 type wait struct {
 	Since      millis `json:"since"` // as in disk
 	Partitions bitSet `json:"partitions"`
+}
+
+// uniteWaits returns the waits of two records.
+func uniteWaits(a, b map[string]wait) map[string]wait {
+	all := make(map[string]wait)
+	maps.Copy(all, a)
+	for node, w := range b {
+		if other, ok := a[node]; ok {
+			w = wait{min(w.Since, other.Since), w.Partitions.with(other.Partitions)}
+		}
+		all[node] = w
+	}
+	return all
 }
 
 // A bitSet is a set of partitions.
@@ -64,6 +89,15 @@ func (b *bitSet) add(part int) {
 		*b = append(*b, 0)
 	}
 	(*b)[part/8] |= 1 << (part % 8)
+}
+
+func (b bitSet) with(other bitSet) bitSet {
+	all := make(bitSet, max(len(b), len(other)))
+	copy(all, b)
+	for i, bits := range other {
+		all[i] |= bits
+	}
+	return all
 }
 
 // A loss is the latest incarnation of a node without which a quorum has continued.
@@ -81,12 +115,12 @@ func wallTime() millis { return millis(time.Now().UnixMilli()) }
 func recordOf(r ownership.Roster, self string, boot uint64) record {
 	var rec record
 	switch {
+	case json.Unmarshal(r.Settings, &rec) == nil && rec.Node != "" && len(r.Members) > 0:
+		return rec.restarted(startOf(boot))
 	case len(r.Members) == 0:
-		return record{Node: self, Created: startOf(boot)}
-	case json.Unmarshal(r.Settings, &rec) == nil && rec.Node != "":
-		return rec
+		return record{Node: self, Created: startOf(boot), Damage: rec.Damage}
 	}
-	rec = record{Node: self, Outdated: 1, Members: slices.Concat(r.Members, r.Apart)}
+	rec = record{Node: self, Outdated: 1, Members: slices.Concat(r.Members, r.Apart), Damage: rec.Damage}
 	if len(r.Members) == 1 && len(r.Apart) == 0 {
 		rec.Members = []string{self} // a node that was alone may have been renamed
 	} else if r.Left {
@@ -94,6 +128,31 @@ func recordOf(r ownership.Roster, self string, boot uint64) record {
 	}
 	rec.Members = slices.Compact(slices.Sorted(slices.Values(rec.Members)))
 	return rec
+}
+
+// restarted returns the record of a process that finds r on its disk.
+func (r record) restarted(now millis) record {
+	// After a start with a wrong clock, the disk would be taken for its own replacement.
+	if r.Written != 0 && r.Written < r.Created && r.Damage == intact {
+		if r.Created > now {
+			r.Created = r.Written
+		}
+		r.Written = r.Created
+	}
+	if n := len(r.Earlier); r.Claim.Incarnation != 0 && (n == 0 || r.Earlier[n-1].Incarnation != r.Claim.Incarnation) {
+		r.Earlier = append(r.Earlier[max(n+1-maxEarlier, 0):], earlierClaim{r.Claim, now})
+	}
+	return r
+}
+
+// claimAt returns the claim of an earlier process that was current at a time.
+func (r *record) claimAt(at millis) (c earlierClaim, ok bool) {
+	for _, c := range r.Earlier {
+		if startOf(c.Incarnation) <= at && at <= c.Until {
+			return c, true
+		}
+	}
+	return c, false
 }
 
 // hasHistory reports whether the disk has been part of a cluster.

@@ -1,6 +1,7 @@
 package custody
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -20,6 +21,8 @@ const (
 	roundInterval = 100 * time.Millisecond
 	// retryPause is added to it after a disk could not be read.
 	retryPause = time.Second
+	// usageTimeout is how long a partition waits for the usage on disks that no proof needs.
+	usageTimeout = 5 * time.Second
 )
 
 // reportCall asks a node about its disk.
@@ -35,6 +38,10 @@ func (t *Tracker) serveReport(transport.Hello, cluster.None) (*report, error) {
 	t.cfg.Lock.Lock()
 	defer t.cfg.Lock.Unlock()
 	r := &report{HasDisk: t.cfg.HasDisk, Past: t.past, Current: t.current, GivenUp: maps.Clone(t.givenUp)}
+	r.Boot = int64(t.cfg.Boot)
+	if t.current.Damage == restored {
+		r.GivenUp[t.past.Node] = wallTime()
+	}
 	r.Rejoined = t.gapEnded
 	if !t.inQuorum {
 		r.Rejoined = wallTime()
@@ -95,7 +102,7 @@ func (t *Tracker) Run(ctx context.Context) {
 			}
 		}
 		t.cfg.Lock.Unlock()
-		if len(marked) > 0 && !t.Resolve(ctx, marked) {
+		if len(marked) > 0 && !t.resolve(ctx, marked) {
 			clock.Sleep(ctx, retryPause)
 		}
 		return more
@@ -127,16 +134,36 @@ func (t *Tracker) learnDisks(ctx context.Context) {
 type pending struct {
 	claim         ownership.Claim
 	before, after mark
+	read          []string // the nodes whose entries were loaded
 }
 
-// Resolve makes one attempt to complete the settings of some partitions that this node holds. It
-// reports false if a node has answered, but its entries could not be loaded.
-func (t *Tracker) Resolve(ctx context.Context, parts []int) (ok bool) {
+// A Round is one attempt to complete the settings of some partitions that this node holds.
+type Round struct {
+	t   *Tracker
+	e   evidence
+	all map[int]*pending
+	// failed is set if a node has answered, but its entries could not be loaded.
+	failed bool
+}
+
+// resolve runs a Round for open partitions, and reports false if it has failed.
+func (t *Tracker) resolve(ctx context.Context, parts []int) bool {
+	r := t.Load(ctx, parts)
+	for _, part := range parts {
+		t.cfg.Lock.Lock()
+		r.Conclude(part)
+		t.cfg.Lock.Unlock()
+	}
+	return !r.failed
+}
+
+// Load begins a Round: it asks all nodes for their records, and loads the entries that are needed.
+func (t *Tracker) Load(ctx context.Context, parts []int) *Round {
 	all := make(map[int]*pending)
 	t.cfg.Lock.Lock()
 	for _, part := range parts {
 		if m, ok := readMark(t.cfg.Owned[part].Bills); ok && t.machine.Holds(part) {
-			all[part] = &pending{t.machine.Known(part), m, m.clone()}
+			all[part] = &pending{claim: t.machine.Known(part), before: m, after: m.clone()}
 		}
 	}
 	e := evidence{members: t.machine.List().Members(), now: wallTime(), isolated: t.IsIsolated()}
@@ -144,52 +171,102 @@ func (t *Tracker) Resolve(ctx context.Context, parts []int) (ok bool) {
 	t.cfg.Lock.Unlock()
 	e.reports = t.ask(ctx, nodes)
 
+	r := &Round{t: t, e: e, all: all}
 	bySources := make(map[string][]int)
 	for part, p := range all {
 		e.update(&p.after, part)
-		key := strings.Join(e.sources(p.after, part), "\x00")
-		bySources[key] = append(bySources[key], part)
+		if key := strings.Join(r.sources(part), "\x00"); key != "" {
+			bySources[key] = append(bySources[key], part)
+		}
 	}
-	isHeld := func(part int) bool { return t.machine.Holds(part) && t.machine.Known(part) == all[part].claim }
-	ok = true
 	for key, parts := range bySources {
-		var read []string
-		if key != "" {
-			slices.Sort(parts)
-			sources := strings.Split(key, "\x00")
-			read = t.cfg.Load(ctx, sources, parts, isHeld)
-			ok = ok && len(read) == len(sources)
-		}
-		if ctx.Err() != nil {
-			return false
-		}
-		t.cfg.Lock.Lock()
+		slices.Sort(parts)
+		sources := strings.Split(key, "\x00")
+		read := t.cfg.Load(ctx, sources, parts, r.isHeld)
+		r.failed = r.failed || len(read) < len(sources)
 		for _, part := range parts {
-			if isHeld(part) {
-				t.conclude(&e, part, all[part], read)
-			}
+			all[part].read = read
 		}
-		t.cfg.Lock.Unlock()
 	}
-	return ok
+	if ctx.Err() != nil {
+		clear(all)
+	}
+	return r
 }
 
-// conclude updates or removes a mark after the entries of some nodes were loaded. The lock is held.
-func (t *Tracker) conclude(e *evidence, part int, p *pending, read []string) {
+func (r *Round) isHeld(part int) bool {
+	return r.all[part] != nil && r.t.machine.Holds(part) && r.t.machine.Known(part) == r.all[part].claim
+}
+
+// sources returns the nodes whose entries are to be loaded. An open partition needs their usage first.
+func (r *Round) sources(part int) []string {
+	m := r.all[part].after
+	nodes := r.e.sources(m, part)
+	r.t.cfg.Lock.Lock()
+	defer r.t.cfg.Lock.Unlock()
+	if len(nodes) == 0 || !r.isHeld(part) || !r.t.cfg.IsOpen(part) {
+		return nodes
+	}
+	ready := r.withUsage(part, nodes)
+	if len(ready) == len(nodes) {
+		delete(r.t.usageAsked, part)
+		return nodes
+	}
+	// A node whose journal cannot be read must not hold up a partition that does not need it.
+	r.t.usageAsked[part] = cmp.Or(r.t.usageAsked[part], time.Now())
+	if time.Since(r.t.usageAsked[part]) > usageTimeout && r.e.isComplete(r.e.markRead(m, ready), part, ready) {
+		delete(r.t.usageAsked, part)
+		return ready
+	}
+	return nil
+}
+
+// withUsage returns those of some nodes whose usage a partition has, and asks the others for it.
+func (r *Round) withUsage(part int, nodes []string) []string {
+	processes := make(map[string]int64)
+	for _, node := range nodes {
+		if report := r.e.reports[node]; report.HasDisk {
+			processes[node] = report.Boot
+		}
+	}
+	pending := r.t.cfg.ReadUsage(part, processes)
+	return slices.DeleteFunc(slices.Clone(nodes), func(node string) bool { return slices.Contains(pending, node) })
+}
+
+// Awaited returns the nodes whose disks a partition needed when the Round began.
+func (r *Round) Awaited(part int) []string {
+	if p := r.all[part]; p != nil {
+		return p.after.nodes(awaited)
+	}
+	return nil
+}
+
+// Conclude updates or removes the mark of a partition. The lock is held.
+func (r *Round) Conclude(part int) {
+	if !r.isHeld(part) {
+		return
+	}
+	t, e, p := r.t, &r.e, r.all[part]
 	bills := t.cfg.Owned[part].Bills
 	if m, ok := readMark(bills); !ok || !slices.Equal(withMark(nil, &m), withMark(nil, &p.before)) {
 		return
+	}
+	read := p.read
+	if len(r.withUsage(part, read)) < len(read) { // their top-ups could be spent a second time
+		read = nil
 	}
 	if len(read) > 0 {
 		p.after = e.markRead(p.after, read)
 	}
 	e.isolated = e.isolated || t.IsIsolated()
 	if len(read) > 0 && e.isComplete(p.after, part, read) {
-		if p.after.interrupted && e.latest() == nil && t.current.Founded == 0 {
+		isNew := p.after.interrupted && e.latest() == nil
+		if isNew && t.current.Founded == 0 {
 			t.current.Founded = e.now
 			t.encoded = nil
 		}
 		t.setMark(part, nil)
+		t.cfg.Unmarked(part, !isNew && len(p.after.nodes(givenUp)) == 0)
 	} else if !slices.Equal(withMark(nil, &p.after), withMark(nil, &p.before)) {
 		t.setMark(part, &p.after)
 	}

@@ -51,6 +51,11 @@ type Config struct {
 	// Load adds the entries of some nodes to the partitions that accepts allows, and returns the nodes
 	// that were read completely. Lock is held only while it calls accepts.
 	Load func(ctx context.Context, nodes []string, parts []int, accepts func(part int) bool) (read []string)
+	// ReadUsage asks for the usage on the disks of some nodes, each with the start of its process. It returns
+	// the nodes whose usage the partition does not have yet. Lock is held.
+	ReadUsage func(part int, processes map[string]int64) (pending []string)
+	// Unmarked reports that a mark was removed, and whether no disk can have later changes. Lock is held.
+	Unmarked func(part int, isProven bool)
 	// Save writes the result of Record to disk. Lock is not held.
 	Save func()
 	// OfferAll asks the node to compare all entries on its disk with their owners'. It must not block.
@@ -69,11 +74,13 @@ type Tracker struct {
 	machine       *ownership.Machine
 	past, current record
 	givenUp       map[string]millis
-	hasDisk       map[string]bool // of the members that have said so
-	inQuorum      bool            // after the last step
+	hasDisk       map[string]bool   // of the members that have said so
+	usageAsked    map[int]time.Time // by partition, while some usage is pending
+	inQuorum      bool              // after the last step
 	inMinority    bool
 	quorumUntil   bucket.Instant // when the last authority in a quorum ended or ends
 	gapBegan      millis         // when this node last lost its quorum; 0 if it is new to the cluster
+	stopped       millis         // when the previous process last wrote the record
 	gapEnded      millis
 	encoded       []byte // current, or nil
 	digest        uint64 // of the list, and
@@ -90,13 +97,15 @@ const (
 	Isolated
 	// Unknown means that any setting may be missing or outdated.
 	Unknown
+	// Salvaged means that the entries that it has are current, but others were lost with the only disk.
+	Salvaged
 )
 
 // New returns a Tracker, and registers its call.
 func New(cfg Config) *Tracker {
 	t := &Tracker{
 		cfg: cfg, states: make([]atomic.Uint32, len(cfg.Owned)), due: make(clock.Wake, 1),
-		givenUp: make(map[string]millis), hasDisk: make(map[string]bool),
+		givenUp: make(map[string]millis), hasDisk: make(map[string]bool), usageAsked: make(map[int]time.Time),
 	}
 	reportCall.Handle(cfg.Mux, t.serveReport)
 	return t
@@ -106,9 +115,10 @@ func New(cfg Config) *Tracker {
 // arrive.
 func (t *Tracker) Enable(machine *ownership.Machine, stored ownership.Roster) {
 	t.machine = machine
-	t.past = recordOf(stored, t.cfg.Name, t.cfg.Boot)
+	t.past = recordOf(stored, t.cfg.Name, t.cfg.Boot).afterDamage(startOf(t.cfg.Boot), len(t.states))
 	t.current = t.past
 	t.gapBegan = t.past.Written
+	t.stopped = t.past.Written
 }
 
 // State returns the state of an owned partition. It takes no lock.
@@ -131,6 +141,9 @@ func (t *Tracker) publish(part int) {
 		state = Unknown
 		if m.loaded && t.inMinority {
 			state = Isolated
+		}
+		if t.current.Damage == soleCopy && m.scanned && len(m.disks) == 1 {
+			state = Salvaged
 		}
 		t.due.Send()
 	}
@@ -165,6 +178,8 @@ func (t *Tracker) newMark(now bucket.Instant, lost ownership.Member) *mark {
 			l, wasLost := missed[node]
 			switch {
 			case heard != (node == t.cfg.Name || t.machine.Hears(now, node)):
+			case !heard && startOf(t.machine.List().Newest(node)) == 0 && t.stopped != 0: // absent since the restart
+				m.await(node, t.stopped)
 			case wasLost && l.At >= m.since-longGone: // it may be back with an empty disk already
 				m.await(node, startOf(l.Incarnation))
 			case heard || !wasLost || owners[node] != 0: // it may have joined a moment ago
@@ -247,7 +262,11 @@ func (t *Tracker) noteQuorum(now bucket.Instant, in bool) {
 		t.gapEnded = wallTime()
 		t.due.Send()
 	default:
+		earlier := t.past.Awaited
 		t.past = t.current
+		if wallTime()-t.gapEnded < recentGap { // the owners may not have read the earlier record yet
+			t.past.Awaited = uniteWaits(earlier, t.current.Awaited)
+		}
 		ago := time.Duration(max(now-t.quorumUntil, 0)) + detectionTime
 		t.gapBegan = wallTime() - millis(ago/time.Millisecond)
 	}
@@ -293,6 +312,9 @@ func (t *Tracker) refresh() {
 	}
 	var held bitSet
 	held, next.Awaited = t.holdings()
+	if len(held) > 0 && len(next.Awaited) == 0 {
+		next.Damage = intact
+	}
 	// A node that has not loaded anything yet keeps the claim of its previous process.
 	if hasLeft := !list.Has(t.cfg.Name) && next.Claim.Incarnation >= t.cfg.Boot; len(held) > 0 || hasLeft {
 		next.Claim = claim{t.machine.Self().Incarnation, next.Claim.At, next.Members, held}
@@ -383,4 +405,18 @@ func (t *Tracker) Missing() (partitions map[string]int) {
 func (t *Tracker) Awaited(part int) []string {
 	m, _ := readMark(t.cfg.Owned[part].Bills)
 	return m.nodes(awaited)
+}
+
+// Expected returns the members whose disks a recovery tries to read before it opens a partition. The lock is held.
+func (t *Tracker) Expected() []string {
+	isStarting := t.current.Claim.Incarnation < t.cfg.Boot && (t.gapEnded == 0 || wallTime()-t.gapEnded < recentGap)
+	if !isStarting || t.inMinority {
+		return t.machine.List().Members()
+	}
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(t.past.Members, []string{t.cfg.Name}))))
+}
+
+// QuorumEnded returns when this node last had authority in a quorum. The lock is held.
+func (t *Tracker) QuorumEnded() time.Time {
+	return time.Now().Add(-time.Duration(max(t.cfg.Timer.Now()-t.quorumUntil, 0)))
 }

@@ -33,6 +33,10 @@ type round struct {
 	err   error
 }
 
+func (m *Merger) newRound(part int, h history) round {
+	return round{history: h, table: m.cfg.Owned.Table, part: part, now: m.cfg.Now()}
+}
+
 // advance merges the answers of other nodes into a partition. If the partition has moved or its
 // forks have changed meanwhile, it does nothing, and the nodes are asked again.
 func (m *Merger) advance(part int, answers []answer) {
@@ -44,7 +48,7 @@ func (m *Merger) advance(part int, answers []answer) {
 	if !m.cfg.Decides(part) || m.cfg.Owned.Ledgers[part].Log.id != answers[0].query.logID {
 		return
 	}
-	r := round{history: m.load(part), table: m.cfg.Owned.Table, part: part, now: m.cfg.Now()}
+	r := m.newRound(part, m.load(part))
 	asked := slices.Clone(r.forks)
 	for i, f := range slices.Backward(asked) {
 		// A later fork may have replaced this one by its copy in another state.
@@ -52,6 +56,12 @@ func (m *Merger) advance(part int, answers []answer) {
 			r.answer(at, slices.DeleteFunc(slices.Clone(answers), func(a answer) bool { return a.query.fork != i }))
 		}
 	}
+	m.finish(&r)
+}
+
+// finish stores the result of a round.
+func (m *Merger) finish(r *round) {
+	part := r.part
 	if r.err != nil {
 		m.cfg.Logger.Warn("usage from before a takeover could not be merged; check the disks, and raise TableBytes "+
 			"(--table-bytes) if the table is full", "partition", part, "error", r.err)
@@ -72,11 +82,17 @@ func (r *round) answer(i int, answers []answer) {
 		}
 		h, err := (&Log{data: a.Log}).history()
 		r.err, complete = errors.Join(r.err, err), isPredecessor
-		r.replace(f, state{version: v, batches: WithWallTimes(a.Memory, a.received), bills: a.Bills, history: h})
+		r.rebase(f, state{version: v, batches: WithWallTimes(a.Memory, a.received), bills: a.Bills, history: h})
 	}
 	disks := make(map[string][]table.Batch)
+	states := make(map[string][]table.Batch)
 	for _, a := range answers {
-		if f.takesDiskOf(a.node) {
+		// The last state of the former owner is newer than its disk, even if that was written later.
+		isInMemory := a.Copy.Seq == finalSeq && a.Copy == f.Known.Copy
+		if a.query.States && !isInMemory {
+			complete = complete || len(a.Disk) > 0 && slices.Contains(f.Holders, a.node)
+			states[a.node] = WithWallTimes(a.Disk, a.received)
+		} else if !a.query.States && f.takesDiskOf(a.node) {
 			complete = complete || len(a.Disk) > 0 && slices.Contains(f.Holders, a.node)
 			disks[a.node] = slices.DeleteFunc(WithWallTimes(a.Disk, a.received), func(b table.Batch) bool {
 				return !b.Wall.After(f.Known.AsOf)
@@ -85,7 +101,10 @@ func (r *round) answer(i int, answers []answer) {
 		delete(f.Waiting, a.node)
 		r.bills = append(r.bills, f.clearMarks(a.node)...)
 	}
-	r.addDisks(f, CombineDisks(disks))
+	r.addDisks(f, combine(disks))
+	for _, s := range statesIn(states) {
+		r.takeState(s)
+	}
 	if complete {
 		r.bills = append(r.bills, f.clearMarks(f.Marked...)...)
 	}
@@ -123,7 +142,7 @@ func (r *round) addDisks(f *fork, disks DiskState) {
 	if disks.history.latest.After(f.Known.AsOf) { // there was a takeover since, after which all groups were written
 		s.batches = disks.Batches
 	}
-	r.replace(f, s)
+	r.rebase(f, s)
 }
 
 // replace makes s the base of a fork. The forks of s replace the earlier forks, because they record
@@ -149,9 +168,9 @@ func (r *round) replace(f *fork, s state) {
 	for _, adopted := range slices.Backward(s.forks) {
 		for j, had := range slices.Backward(former) {
 			if had.hasNewerBaseThan(adopted) {
-				isLater := func(f *fork) bool { return f.Began.After(adopted.Began) }
+				isLater := func(f *fork) bool { return f.Began.After(adopted.Began) && !f.isForeign() }
 				forks := slices.DeleteFunc(slices.Clone(former[:j]), isLater)
-				r.replace(adopted, state{had.Known, had.FromDisk, had.included(), nil, history{had.Floor, forks}})
+				r.replace(adopted, state{had.Known, had.FromDisk, had.included(), nil, history{latest: had.Floor, forks: forks}})
 				if had.is(adopted) {
 					r.bills = append(r.bills, adopted.keepWaitingAs(had)...)
 				}
@@ -163,6 +182,9 @@ func (r *round) replace(f *fork, s state) {
 
 // hasNewerBaseThan reports whether other would accept the base of f as a newer state.
 func (f *fork) hasNewerBaseThan(other *fork) bool {
+	if f.isForeign() || other.isForeign() {
+		return false
+	}
 	if f.is(other) {
 		return other.Known.Less(f.Known.Copy) ||
 			f.Known.Copy == other.Known.Copy && f.FromDisk && f.Known.AsOf.After(other.Known.AsOf)
@@ -215,7 +237,7 @@ func (r *round) correct(from *fork, corrections []table.Correction, bills Bills)
 
 // amend records that corrections were added to a fork's base.
 func (r *round) amend(f *fork, corrections []table.Correction) {
-	if len(corrections) == 0 {
+	if len(corrections) == 0 || f.isForeign() {
 		return
 	}
 	amended, err := r.table.Amend(f.included(), corrections, r.now, time.Now())

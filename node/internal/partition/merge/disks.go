@@ -1,6 +1,7 @@
 package merge
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -17,7 +18,88 @@ type DiskState struct {
 	Batches []table.Batch // of groups, oldest first
 
 	history history
-	logged  time.Time // when history was written; zero if no disk has one
+	logged  time.Time   // when history was written; zero if no disk has one
+	others  []DiskState // complete states of other origins, or of any if this one is provisional
+}
+
+func (s *DiskState) state() state {
+	groups := slices.DeleteFunc(slices.Clone(s.Batches), table.Batch.HasReservations) // these may be outdated
+	return state{version: version{AsOf: s.asOf()}, fromDisk: true, batches: groups, history: s.history}
+}
+
+// A section has the batches of one history, by node.
+type section struct {
+	label  // of its first batch
+	byNode map[string][]table.Batch
+}
+
+// labelled yields the batches of one disk with their labels. A piece has that of its log.
+func labelled(batches []table.Batch) iter.Seq2[label, table.Batch] {
+	return func(yield func(label, table.Batch) bool) {
+		var l Log
+		for _, b := range batches {
+			encoded := labelOf(b.Blob)
+			if IsPiece(b.Blob) {
+				_ = l.add(b.Blob) // logIn skips a malformed piece
+				encoded = l.Label()
+			}
+			if !yield(decodeLabel(encoded), b) {
+				return
+			}
+		}
+	}
+}
+
+// continues reports whether the newest of the batches with either label has the state of a group.
+func (l label) continues(other label) bool {
+	if l.provisional != 0 || other.provisional != 0 {
+		return l.provisional == other.provisional
+	}
+	return l.family().meets(other.family())
+}
+
+func sectionsOf(byNode map[string][]table.Batch) (all []section) {
+	for _, node := range slices.Sorted(maps.Keys(byNode)) {
+		for l, b := range labelled(byNode[node]) {
+			i := slices.IndexFunc(all, func(s section) bool { return s.continues(l) })
+			if i < 0 {
+				i = len(all)
+				all = append(all, section{l, make(map[string][]table.Batch)})
+			}
+			all[i].byNode[node] = append(all[i].byNode[node], b)
+		}
+	}
+	return all
+}
+
+// CombineDisks returns the newest state of a partition on the disks of some nodes.
+func CombineDisks(byNode map[string][]table.Batch) DiskState {
+	all := statesIn(byNode)
+	if len(all) == 0 {
+		return DiskState{}
+	}
+	all[0].others = slices.DeleteFunc(all[1:], func(s DiskState) bool { return s.history.provisional != 0 })
+	return all[0]
+}
+
+// statesIn returns the state of each history on some disks, newest first.
+func statesIn(byNode map[string][]table.Batch) (all []DiskState) {
+	for _, section := range sectionsOf(byNode) {
+		s := combine(section.byNode)
+		if section.provisional != 0 && s.history.anchor() == nil { // its first write was cut short
+			continue
+		}
+		if n := len(s.Batches); n > 0 && section.provisional == 0 {
+			// A backup has no log, so an older log may not describe it.
+			newest := decodeLabel(labelOf(s.Batches[n-1].Blob))
+			if !s.history.included().covers(newest.family()) {
+				s.history = history{label: newest}
+			}
+		}
+		all = append(all, s)
+	}
+	slices.SortStableFunc(all, func(a, b DiskState) int { return b.asOf().Compare(a.asOf()) })
+	return all
 }
 
 // asOf returns the time of the newest write.
@@ -28,18 +110,22 @@ func (s *DiskState) asOf() time.Time {
 	return s.logged
 }
 
-// CombineDisks combines the batches that each node has of a partition into one state, in the order
+// combine combines the batches that each node has of one history into one state, in the order
 // in which they were written. It uses the most recently written log. Batches that a fork of that
 // log is still waiting for are left to the fork, or they would be added twice.
-func CombineDisks(byNode map[string][]table.Batch) (s DiskState) {
+func combine(byNode map[string][]table.Batch) (s DiskState) {
 	nodes, writer := slices.Sorted(maps.Keys(byNode)), ""
 	for _, node := range nodes {
 		l, written := logIn(byNode[node])
 		if h, err := l.history(); err == nil && written.After(s.logged) && !h.latest.IsZero() {
-			s.history = h.compact(time.Now())
+			s.history = h
 			s.logged = written
 			writer = node
 		}
+	}
+	// Older releases delete a log a day after its last fork, so an older one may remain on another disk.
+	if lastWrite(byNode).Sub(lastWrite(map[string][]table.Batch{writer: byNode[writer]})) > forkLife {
+		s.history.forks = slices.DeleteFunc(s.history.forks, func(f *fork) bool { return !f.isForeign() && !f.Anchor })
 	}
 	for _, f := range s.history.forks {
 		f.Restored = true
@@ -56,6 +142,17 @@ func CombineDisks(byNode map[string][]table.Batch) (s DiskState) {
 	return s
 }
 
+func lastWrite(byNode map[string][]table.Batch) (last time.Time) {
+	for _, batches := range byNode {
+		for _, b := range batches {
+			if b.Wall.After(last) {
+				last = b.Wall
+			}
+		}
+	}
+	return last
+}
+
 // logIn returns the last log among the batches of one disk, and when it was last written to.
 func logIn(batches []table.Batch) (l Log, written time.Time) {
 	for _, b := range batches {
@@ -68,5 +165,8 @@ func logIn(batches []table.Batch) (l Log, written time.Time) {
 
 // takesDiskOf reports whether the disk of a node can be newer than the base.
 func (f *fork) takesDiskOf(node string) bool {
-	return f.Known.Seq != finalSeq && (f.Known.isZero() || node == f.Lost)
+	return !f.takesStates() && f.Known.Seq != finalSeq && (f.Known.isZero() || node == f.Lost)
 }
+
+// takesStates reports whether a fork takes whole states from disks, and not the batches since its base.
+func (f *fork) takesStates() bool { return f.Anchor || f.isForeign() }

@@ -14,6 +14,10 @@
 //	disks.go       how the batches of several disks are combined
 //	remains.go     what this node had of partitions that others took over, and the call that asks for it
 //	advance.go     a fork moves to a newer state, and the partition is corrected
+//	awaited.go     the usage on the disks that package custody waits for
+//	label.go       to which history a log or a batch belongs
+//	foreign.go     usage of another origin, such as a second cluster
+//	offer.go       how an owner learns of such usage
 //	notes.go       operations since a takeover that a merge must not repeat or undo
 //	rejoin.go      the usage of the side that yields after a network partition
 //	incomplete.go  limits that fail closed admit nothing while the state of a partition is missing

@@ -15,7 +15,8 @@ import (
 )
 
 const (
-	// forkLife is how long a fork waits for missing nodes. maxForks bounds the forks of one
+	// forkLife is how long a fork waits for missing nodes, unless its partition is marked.
+	// maxForks bounds the forks of one
 	// partition.
 	forkLife = 24 * time.Hour
 	maxForks = 32
@@ -23,10 +24,11 @@ const (
 
 // A history has the takeovers of a partition that still matter, oldest first.
 type history struct {
-	// latest is the time of the last takeover. A history without forks is kept until forkLife after that,
-	// so that it supersedes the older ones on other disks.
+	// latest is the time of the last takeover. A history without forks is kept, so that it supersedes
+	// the older ones on other disks.
 	latest time.Time
 	forks  []*fork
+	label
 }
 
 // A fork is a takeover whose predecessor's last state may still turn up. Its exported fields are
@@ -49,11 +51,19 @@ type fork struct {
 	Waiting map[string]bool `json:",omitzero"` // nodes that have not answered; true if their disks are wanted too
 	Marked  []string        `json:",omitzero"` // nodes without whose state the partition is incomplete
 
+	Origins origins `json:",omitzero"` // of base, if this is no takeover: see foreign.go
+	Anchor  bool    `json:",omitzero"` // see awaited.go
+	Settled bool    `json:",omitzero"` // the partition has had no mark at some time since
+	// Asked identifies, by node, the process or the offer whose disk was last requested.
+	Asked map[string]int64 `json:",omitzero"`
+
 	// base is the newest state of the predecessor that the partition includes.
 	base []table.Batch
 	// amended is base with what earlier forks have added since, if Amended is set.
 	amended []table.Batch
 	Amended bool `json:",omitzero"`
+	// recovered is set once a recovery has added the fork to the history.
+	recovered bool
 	// notes record the operations between this takeover and the next.
 	notes []note
 }
@@ -72,14 +82,38 @@ func (f *fork) is(other *fork) bool { return f.Claim == other.Claim && f.Began.E
 // compact drops expired and finished forks. A fork that waits for nobody stays while others wait:
 // earlier forks need its notes, and later ones may fall back to its base.
 func (h history) compact(now time.Time) history {
-	h.forks = slices.DeleteFunc(h.forks, func(f *fork) bool { return now.Sub(f.Began) > forkLife })
-	if !slices.ContainsFunc(h.forks, (*fork).isWaiting) {
-		h.forks = nil
+	for i, f := range slices.Backward(slices.Clone(h.forks)) {
+		if f.hasExpired(now) {
+			h = h.without(i)
+		}
 	}
+	if !slices.ContainsFunc(h.forks, (*fork).isWaiting) {
+		for len(h.forks) > 0 && !h.forks[len(h.forks)-1].isForeign() {
+			h = h.without(len(h.forks) - 1)
+		}
+	}
+	return h.bounded()
+}
+
+func (f *fork) hasExpired(now time.Time) bool {
+	if f.isForeign() {
+		return now.Sub(f.Began) > foreignLife
+	}
+	return now.Sub(f.Began) > forkLife
+}
+
+// bounded drops the forks beyond maxForks: finished ones first, and then those that began from a replica.
+func (h history) bounded() history {
 	for len(h.forks) > maxForks {
-		i := slices.IndexFunc(h.forks[:maxForks], func(f *fork) bool { return !f.isWaiting() })
+		first := func(is func(*fork) bool) int {
+			return slices.IndexFunc(h.forks[:maxForks], func(f *fork) bool { return !f.Anchor && is(f) })
+		}
+		i := first(func(f *fork) bool { return !f.isWaiting() && !f.isForeign() })
 		if i < 0 {
-			i = max(0, slices.IndexFunc(h.forks[:maxForks], (*fork).hasReplica))
+			i = first((*fork).hasReplica)
+		}
+		if i < 0 {
+			i = max(0, first(func(*fork) bool { return true }))
 		}
 		h = h.without(i)
 	}
@@ -88,6 +122,9 @@ func (h history) compact(now time.Time) history {
 
 // without removes fork i, and leaves its notes to the fork before it.
 func (h history) without(i int) history {
+	if f := h.forks[i]; f.isForeign() && len(f.base) > 0 { // or its usage would be added again
+		h.origins = h.family().with(f.Origins)
+	}
 	if i > 0 {
 		h.forks[i-1].notes = append(h.forks[i-1].notes, h.forks[i].notes...)
 	}
@@ -100,8 +137,8 @@ func (f *fork) isWaiting() bool { return len(f.Waiting) > 0 }
 // hasReplica reports whether a fork can add only the usage since a replication.
 func (f *fork) hasReplica() bool { return !f.Known.isZero() && !f.Minority }
 
-// A log begins with logVersion and the time of the last takeover, in 8 bytes of Unix nanoseconds. Entries
-// follow: a kind, a length as a varint, and a body. Those after a fork belong to it.
+// A log begins with logVersion and the time of the last takeover, in 8 bytes of Unix nanoseconds. The label
+// and entries follow: a kind, a length as a varint, and a body. Those after a fork belong to it.
 const (
 	logVersion = 1
 	headBytes  = 9
@@ -130,6 +167,7 @@ func (h history) log() Log {
 		return Log{}
 	}
 	b := appendTime([]byte{logVersion}, h.latest)
+	b = append(b, h.encode()...)
 	for _, f := range h.forks {
 		head, _ := json.Marshal(f) // its fields cannot fail
 		b = appendEntry(b, entryFork, head)
@@ -163,6 +201,7 @@ func (l *Log) history() (history, error) {
 	if version, _ := r.Byte(), r.Uint64(); version != logVersion {
 		r.Fail("version %d, want %d", version, logVersion)
 	}
+	h.label = decodeLabel(r.Bytes(len(l.Label())))
 	for r.Err() == nil && r.Left() > 0 {
 		if kind, body := r.Byte(), r.Field(math.MaxInt32); r.Err() == nil {
 			if err := h.add(kind, body); err != nil {

@@ -100,6 +100,9 @@ func (m *Merger) surplusBefore(p *partition, now time.Time) time.Time {
 // droppable is called with a fork and all later ones.
 func (m *Merger) dropForksAbove(bound int64, droppable func(from []*fork) bool) (dropped int) {
 	for part := range m.parts {
+		if m.cfg.Owned.Ledgers[part].isMarked() { // its credits would reopen without their usage
+			continue
+		}
 		for i := 0; m.used > bound && m.cfg.Decides(part) && i < len(m.waits(part)); {
 			if !droppable(m.waits(part)[i:]) {
 				i++

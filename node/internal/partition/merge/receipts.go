@@ -79,6 +79,7 @@ func (m *Merger) serveReceipts(from transport.Hello, line uint64) ([]Receipt, er
 	for part := range receipts {
 		switch {
 		case !m.cfg.Decides(part) || slices.ContainsFunc(m.waits(part), awaitsAsker):
+		case m.cfg.Owned.Ledgers[part].isMarked(): // it may ask again
 		case m.cfg.Written(part):
 			receipts[part] = Written
 		default:

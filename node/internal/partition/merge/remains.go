@@ -121,6 +121,10 @@ type query struct {
 	Known     ownership.Copy  // only newer states are wanted
 	// DiskAge, if positive, asks for the batches on disk that are younger than that.
 	DiskAge time.Duration
+	// Origins restricts these to one history.
+	Origins origins `json:",omitempty"`
+	// States asks for all complete states on disk instead.
+	States bool `json:",omitempty"`
 
 	logID uint64 // of the log that has the fork
 	fork  int    // its index there
@@ -166,6 +170,8 @@ func (m *Merger) queries() map[string][]query {
 					Restored: f.Restored, Known: f.Known.Copy, logID: p.logID, fork: i,
 				}
 				if wantsDisk {
+					q.Origins = m.outline(part).origins
+					q.States = f.takesStates()
 					q.DiskAge = time.Since(f.Known.AsOf) // the longest duration for the zero Time
 				}
 				all[id] = append(all[id], q)
@@ -234,7 +240,7 @@ func (m *Merger) serveRemains(_ transport.Hello, queries []query) (replies []rep
 		if !r.isZero() {
 			found.Age = now.Sub(r.AsOf)
 		}
-		if q.DiskAge > 0 && m.cfg.ReadDisk != nil {
+		if (q.DiskAge > 0 || q.States) && m.cfg.ReadDisk != nil {
 			var batches []table.Batch
 			if diskErr == nil {
 				batches, diskErr = m.cfg.ReadDisk(q.Partition)
@@ -242,7 +248,11 @@ func (m *Merger) serveRemains(_ transport.Hello, queries []query) (replies []rep
 			if diskErr != nil {
 				continue
 			}
-			found.Disk = WithAges(m.condense(q.wantedOf(batches, now)), now)
+			for _, s := range sectionsOf(map[string][]table.Batch{"": batches}) {
+				if (q.States && s.provisional == 0) || s.continues(label{origins: q.Origins}) {
+					found.Disk = append(found.Disk, WithAges(m.condense(q.wantedOf(s.byNode[""], now)), now)...)
+				}
+			}
 		}
 		size += r.bytes()
 		for _, s := range found.Disk {
@@ -256,7 +266,7 @@ func (m *Merger) serveRemains(_ transport.Hello, queries []query) (replies []rep
 // wantedOf returns those batches of a disk that are newer than the base and older than the
 // takeover. Later ones may stem from the takeover itself.
 func (q *query) wantedOf(batches []table.Batch, now time.Time) []table.Batch {
-	batches = slices.DeleteFunc(batches, func(b table.Batch) bool { return now.Sub(b.Wall) <= q.Age })
+	batches = slices.DeleteFunc(batches, func(b table.Batch) bool { return !q.States && now.Sub(b.Wall) <= q.Age })
 	l, written := logIn(batches)
 	batches = slices.DeleteFunc(batches, func(b table.Batch) bool {
 		return IsPiece(b.Blob) || b.HasReservations() // these may be outdated
@@ -264,7 +274,7 @@ func (q *query) wantedOf(batches []table.Batch, now time.Time) []table.Batch {
 	for _, piece := range l.Pieces(new(Cursor)) {
 		batches = append(batches, table.Batch{Partition: q.Partition, Wall: written, Blob: piece})
 	}
-	return slices.DeleteFunc(batches, func(b table.Batch) bool { return now.Sub(b.Wall) >= q.DiskAge })
+	return slices.DeleteFunc(batches, func(b table.Batch) bool { return !q.States && now.Sub(b.Wall) >= q.DiskAge })
 }
 
 // condense replaces a long journal of one partition with its final state, so that it fits into a reply.
@@ -287,6 +297,9 @@ func (m *Merger) condense(batches []table.Batch) []table.Batch {
 	state, err := m.cfg.Owned.Amend(groups, nil, m.cfg.Now()-bucket.Instant(time.Since(last)), last)
 	if err != nil {
 		return batches // the asker reports the damage
+	}
+	for i := range state {
+		state[i].Blob = append(labelOf(groups[len(groups)-1].Blob), state[i].Blob...)
 	}
 	return append(state, pieces...)
 }

@@ -69,8 +69,18 @@ func (m *Merger) Claimed(part int, claim ownership.Claim) {
 		return
 	}
 	h := m.load(part)
+	if i := slices.IndexFunc(h.forks, f.is); i >= 0 { // the claim may have changed since the recovery
+		h.forks[i].Claim = claim
+		m.store(part, h)
+	}
+	if f.recovered {
+		return
+	}
 	f.Claim, f.Floor = claim, h.latest
-	m.store(part, history{f.Began, append(h.forks, f)})
+	m.makeProvisional(part, &h, f)
+	h.latest = f.Began
+	h.forks = append(h.forks, f)
+	m.store(part, h)
 }
 
 // Opening must be called before this node decides for a partition. The lock is held.
@@ -82,21 +92,24 @@ func (m *Merger) Opening(part int) {
 }
 
 // Recovered reports that the owned table has the state of a partition that was found on the disks of the
-// nodes in read. missing are the former members that have not answered. The lock is held.
+// nodes in read. missing are those whose disks it waits for. The lock is held.
 func (m *Merger) Recovered(part int, found DiskState, read, missing []string) {
 	h, f := found.history, m.parts[part].unopened
 	if forks := m.load(part).forks; f == nil && len(forks) > 0 {
 		f = forks[len(forks)-1]
 	} else if f == nil { // it has expired
+		f = &fork{Claim: m.parts[part].claim, Began: time.Now(), Line: m.machine.Line()}
 		m.clearAllMarks(part, m.cfg.Name)
-		return
 	}
+	f.Anchor = false
+	f.recovered = true
 	for _, restored := range h.forks {
 		for _, node := range restored.Marked { // marks are not on disk
 			m.applyMarks(part, []ownership.Settlement{restored.mark(node)})
 		}
 	}
-	if f.FromDisk = len(found.Batches) > 0; f.FromDisk {
+	f.FromDisk = len(found.Batches) > 0
+	if f.FromDisk || h.encode() != nil {
 		f.base, f.Known.AsOf = m.snapshot(m.cfg.Owned, part), found.asOf()
 	}
 	wasRead := func(id string) bool { return slices.Contains(read, id) }
@@ -104,7 +117,9 @@ func (m *Merger) Recovered(part int, found DiskState, read, missing []string) {
 		f.Waiting[id] = !wasRead(id)
 	}
 	for _, id := range missing {
-		f.Waiting[id] = true
+		if !wasRead(id) {
+			f.ask(id, 0)
+		}
 	}
 	m.applyMarks(part, f.clearMarks(m.cfg.Name))
 	f.Holders, f.Floor = m.holders(part, f.Lost, slices.Concat(read, missing)), h.latest
@@ -118,10 +133,23 @@ func (m *Merger) Recovered(part int, found DiskState, read, missing []string) {
 	if f.Founding && !f.FromDisk && len(h.forks) == 0 && !f.wantsDisks() { // a new cluster has nothing to wait for
 		m.applyMarks(part, f.clearMarks(f.Marked...))
 		f.Waiting = nil
-	} else if !m.Unopened(part) {
-		h = history{f.Began, append(h.forks, f)}
 	}
-	m.store(part, h)
+	m.makeProvisional(part, &h, f)
+	h.latest = f.Began
+	h.forks = append(h.forks, f)
+	r := m.newRound(part, h)
+	for _, other := range found.others {
+		r.takeState(other)
+	}
+	for _, reader := range r.readers() {
+		for _, id := range read {
+			reader.noteAsked(id, anyProcess)
+			if reader.Anchor && reader.Waiting[id] {
+				reader.Waiting[id] = false
+			}
+		}
+	}
+	m.finish(&r)
 }
 
 func (f *fork) wantsDisks() bool {

@@ -305,9 +305,10 @@ func TestFormerOwners(t *testing.T) {
 // noSettings is a store without a disk and without entries.
 type noSettings struct{}
 
-func (noSettings) HasDisk() bool { return false }
-func (noSettings) Save() bool    { return false }
-func (noSettings) Offer(int)     {}
-func (noSettings) Stash()        {}
+func (noSettings) HasDisk() bool                { return false }
+func (noSettings) Save() bool                   { return false }
+func (noSettings) Offer(int)                    {}
+func (noSettings) Put(int, []table.Entry, bool) {}
+func (noSettings) Stash()                       {}
 
 func (noSettings) Load(context.Context, string, []int, func(int, []table.Entry)) error { return nil }

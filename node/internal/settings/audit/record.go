@@ -69,6 +69,12 @@ const (
 	SecretUse      = "secret.use"    // the node uses the new secret
 	SecretRemove   = "secret.remove" // the node accepts only one secret again
 
+	// Versions of a setting that were created independently were combined.
+	LimitsMerge   = "limits.merge"
+	APIKeyMerge   = "api_key.merge"
+	StateImport   = "state.import" // by an import, which only counts them
+	CustomerMerge = "customer.merge"
+
 	UpgradeFinalize = "upgrade.finalize" // the cluster version was raised
 	Gap             = "audit.gap"        // records were dropped, as Detail describes
 	StateBackup     = "state.backup"     // the state of the cluster was downloaded
@@ -85,6 +91,7 @@ const (
 const (
 	ViaAPI     = "api"
 	ViaProgram = "program" // the program that embeds the node
+	ViaMerge   = "merge"   // nobody: two versions of a setting have met
 	ViaExpiry  = "expiry"  // nobody: a temporary change has ended
 )
 

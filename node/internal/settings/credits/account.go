@@ -137,14 +137,7 @@ func (a Account) IsTakenBack() bool {
 // Remembered returns the number of IDs that are recognized, and whether earlier ones were forgotten. It
 // misses forgotten top-ups that sum to zero.
 func (a Account) Remembered() (ids int, hasForgotten bool) {
-	var difference int64
-	for _, sum := range a.sums {
-		difference += sum.amount
-	}
-	for _, receipt := range a.receipts {
-		difference -= receipt.amount
-	}
-	return len(a.receipts), difference != 0
+	return len(a.receipts), a.forgotten() != 0
 }
 
 // Join returns the stored text of an override and the account, without the oldest receipts that exceed
@@ -170,10 +163,14 @@ func (a *Account) Add(tag uint64, id string, amount int64) (repeated bool, err e
 		return false, policy.ErrTopUpConflict
 	}
 	a.receipts = append(a.receipts, receipt)
+	a.addSum(tag, amount)
+	return false, nil
+}
+
+func (a *Account) addSum(tag uint64, amount int64) {
 	if i := index(a.sums, tag); i >= 0 {
 		a.sums[i].amount += amount
 	} else {
 		a.sums = append(a.sums, item{tag, amount})
 	}
-	return false, nil
 }

@@ -2,29 +2,108 @@ package credits
 
 import "slices"
 
-// Merge returns the stored text of a key after that of one of its former spellings has moved to it. The
-// newer override wins, and the top-ups add up. Merging the same text again changes nothing, because its
-// latest payments are then known.
-func Merge(stored, former string, formerIsNewer bool) string {
-	override, account := Cut(stored)
-	formerOverride, formerAccount := Cut(former)
-	if override == "" || (formerIsNewer && formerOverride != "") {
-		override = formerOverride
+// Unite returns override with the top-ups of two stored texts. A payment that both have counts once.
+func Unite(override, earlier, later string) string {
+	_, first := Cut(earlier)
+	_, second := Cut(later)
+	if first == "" || second == "" {
+		return override + first + second
 	}
-	if account == "" && formerAccount == "" {
-		return override
+	return unite(Load(first), Load(second)).Join(override, Long)
+}
+
+// Complete returns later with the payments that only earlier has. Both must have one origin. If they share
+// no payment, later is returned unchanged: it may have forgotten or erased them all.
+func Complete(later, earlier string) string {
+	amounts := Load(later).amounts()
+	if !slices.ContainsFunc(Load(earlier).receipts, amounts.has) {
+		return later
 	}
-	a, more := Load(stored), Load(former)
-	latest := more.receipts[max(len(more.receipts)-minReceipts, 0):]
-	if slices.ContainsFunc(latest, func(receipt item) bool { return !slices.Contains(a.receipts, receipt) }) {
-		a.receipts = slices.Concat(a.receipts, more.receipts)
-		for _, sum := range more.sums {
-			if i := index(a.sums, sum.name); i >= 0 {
-				a.sums[i].amount += sum.amount
-			} else {
-				a.sums = append(a.sums, sum)
-			}
+	override, _ := Cut(later)
+	return Unite(override, earlier, later)
+}
+
+// amounts has the amount of each remembered payment, by the hash of its ID.
+type amounts map[uint64]int64
+
+func (m amounts) has(receipt item) bool {
+	_, ok := m[receipt.name]
+	return ok
+}
+
+func (a Account) amounts() amounts {
+	m := make(amounts, len(a.receipts))
+	for _, receipt := range a.receipts {
+		m[receipt.name] = receipt.amount
+	}
+	return m
+}
+
+func total(items []item) (sum int64) {
+	for _, it := range items {
+		sum += it.amount
+	}
+	return sum
+}
+
+// forgotten returns the sum of the payments whose IDs are no longer remembered.
+func (a Account) forgotten() int64 { return total(a.sums) - total(a.receipts) }
+
+// unite returns an account with the payments of both. Of one ID with two amounts, the later counts.
+func unite(earlier, later Account) Account {
+	known := later.amounts()
+	missing := slices.DeleteFunc(slices.Clone(earlier.receipts[earlier.overlapWith(later):]), known.has)
+	shared := total(earlier.receipts[earlier.overlapWith(later):]) - total(missing)
+	hasCommonPast := slices.ContainsFunc(earlier.receipts, known.has)
+	if hasCommonPast {
+		shared += min(earlier.before(later), later.before(earlier))
+	}
+	// Payments stay in their order, because the oldest are forgotten first.
+	at := 0
+	if later.forgotten() != 0 && !hasCommonPast {
+		at = len(later.receipts)
+	}
+	receipts := slices.Clone(later.receipts)
+	for _, receipt := range earlier.receipts[earlier.overlapWith(later):] {
+		if len(receipts) == len(later.receipts)+len(missing) {
+			break
 		}
+		if known.has(receipt) {
+			at = index(receipts, receipt.name)
+		} else {
+			receipts = slices.Insert(receipts, at, receipt)
+		}
+		at++
 	}
-	return a.Join(override, FormatOf(stored, formerAccount != "")) // top-ups move only in a finalized cluster
+	later.receipts = receipts
+	later.addSums(earlier.sums, shared)
+	return later
+}
+
+// overlapWith returns the index of the first receipt that other cannot have forgotten.
+func (a Account) overlapWith(other Account) int {
+	if other.forgotten() == 0 || len(other.receipts) == 0 {
+		return 0
+	}
+	return max(index(a.receipts, other.receipts[0].name), 0)
+}
+
+// before returns the sum of the payments that one of two accounts has forgotten.
+func (a Account) before(other Account) int64 {
+	return a.forgotten() + total(a.receipts[:a.overlapWith(other)])
+}
+
+// addSums adds the sums of another account, without the amount that both have. Receipts do not name their
+// limit, so that amount is attributed to the oldest limits that both have.
+func (a *Account) addSums(sums []item, shared int64) {
+	for i, sum := range sums {
+		both := min(shared, sum.amount, a.Sum(sum.name))
+		if i == len(sums)-1 {
+			both = shared
+		}
+		if sum.amount != both {
+			a.addSum(sum.name, sum.amount-both)
+		}
+		shared -= both
+	}
 }

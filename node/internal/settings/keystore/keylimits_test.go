@@ -251,7 +251,7 @@ func TestFailingDisk(t *testing.T) {
 		run(t, a.Run)
 		a.locked(func() { a.err = errors.New("disk full") })
 		for i := range 100 {
-			if r := a.Set(t.Context(), []transport.Entry{{ID: id(0), Text: fmt.Sprint(i)}})[0]; r.Err != nil || r.Kept {
+			if r := a.Set(t.Context(), []transport.Entry{{ID: id(0), Text: fmt.Sprint(i)}})[0]; r.Err != errUnsaved || r.Kept {
 				t.Fatalf("%+v", r)
 			}
 		}

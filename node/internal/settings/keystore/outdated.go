@@ -7,6 +7,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/settings/lineage"
 )
 
 // A disk that was away for longer than tombstones are kept may have entries that were deleted since.
@@ -19,11 +20,15 @@ type archivingStore interface {
 	Archive() (path string, err error)
 }
 
+// isOld reports whether the tombstone of an entry may have expired.
+func isOld(e table.Entry) bool {
+	return e.Number < uint64(time.Now().Add(-table.RemovedFor).UnixMicro())
+}
+
 // splitOld separates the entries that may have been deleted without a trace from the others.
 func splitOld(entries []table.Entry) (old, others []table.Entry) {
-	oldest := uint64(time.Now().Add(-table.RemovedFor).UnixMicro())
 	for _, e := range entries {
-		if e.Number < oldest && e.Text != "" {
+		if isOld(e) && lineage.Text(e.Text) != "" {
 			old = append(old, e)
 		} else {
 			others = append(others, e)

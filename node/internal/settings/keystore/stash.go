@@ -24,15 +24,15 @@ func (l *Limits) Stash() {
 	if l.HasDisk() {
 		return
 	}
-	var entries []table.Entry
 	for part := range l.cfg.Partitions {
-		before := len(entries)
-		entries = l.cfg.Owned.AppendEntries(entries, part)
-		entries = l.cfg.Copies.AppendEntries(entries, part)
-		if len(entries) > before {
-			defer l.Offer(part)
-		}
+		l.Offer(part)
 	}
+}
+
+// stashPartition copies the entries of a partition into the stash.
+func (l *Limits) stashPartition(part int) {
+	entries := l.cfg.Owned.AppendEntries(nil, part)
+	entries = l.cfg.Copies.AppendEntries(entries, part)
 	_ = l.source.KeepEntries(entries) // a stash does not fail
 }
 
@@ -43,7 +43,7 @@ func (s *stash) KeepEntries(entries []table.Entry) error {
 		s.byID = make(map[bucket.ID]table.Entry, len(entries))
 	}
 	for _, e := range entries {
-		if e.Number > s.byID[e.ID].Number {
+		if e = Merge(s.byID[e.ID], e); e.Number > s.byID[e.ID].Number {
 			s.byID[e.ID] = e
 			s.sorted = nil
 		}

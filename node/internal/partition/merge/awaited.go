@@ -1,0 +1,225 @@
+package merge
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/node/ownership"
+)
+
+// Package custody decides which disks a partition waits for, and for how long. While it has marked the
+// partition, no fork expires, and it counts a disk as read only when ReadDisks has merged its usage.
+//
+// From cluster version 4, such a partition is provisional. One fork, its anchor, has the newest complete
+// state as its base, and takes any newer one, even if that was written after the takeover.
+
+// isMarked reports whether the partition waits for disks.
+func (l *Ledger) isMarked() bool { return slices.ContainsFunc(l.Bills, isAboutSettings) }
+
+func (h history) anchor() *fork {
+	for _, f := range h.forks {
+		if f.Anchor {
+			return f
+		}
+	}
+	return nil
+}
+
+func (h history) setAnchor(anchor *fork) {
+	for _, f := range h.forks {
+		f.Anchor = f == anchor
+	}
+}
+
+// makeProvisional makes f, the last fork, the anchor if the partition needs one.
+func (m *Merger) makeProvisional(part int, h *history, f *fork) {
+	if h.provisional != 0 {
+		// Only the anchor may merge, or a state would be added twice.
+		m.applyMarks(part, f.clearMarks(f.Marked...))
+		f.Waiting = nil
+		return
+	}
+	if !m.cfg.Labels() || !m.cfg.Owned.Ledgers[part].isMarked() {
+		return
+	}
+	if !f.Known.AsOf.IsZero() { // otherwise it has no state yet
+		h.origins = h.family()
+	}
+	h.provisional = newOrigin()
+	f.Anchor = true
+}
+
+// Marked reports that an open partition waits for disks. It was complete until the given time. The lock is held.
+func (m *Merger) Marked(part int, completeUntil time.Time) {
+	if !m.cfg.Labels() || m.outline(part).provisional != 0 {
+		return
+	}
+	h := m.load(part)
+	// Forks from before cluster version 4 are already waiting for these disks.
+	if slices.ContainsFunc(h.forks, (*fork).isHeld) {
+		return
+	}
+	claim := m.parts[part].claim
+	f := &fork{Claim: claim, Began: time.Now(), Line: m.machine.Line(), Floor: h.latest, base: m.snapshot(m.cfg.Owned, part)}
+	f.Known = version{ownership.Copy{Partition: part, Claim: claim, Seq: finalSeq}, f.Line, completeUntil}
+	m.makeProvisional(part, &h, f)
+	h.latest = cmp.Or(h.latest, f.Began)
+	h.forks = append(h.forks, f)
+	m.store(part, h)
+}
+
+// isHeld reports whether a fork began without a copy, and its partition has been marked ever since.
+func (f *fork) isHeld() bool { return f.Known.isZero() && !f.isForeign() && !f.Settled }
+
+// Unmarked reports that a partition no longer waits for disks. If it is not proven to be complete, newer
+// usage may exist elsewhere, so it continues under a new origin. The lock is held.
+func (m *Merger) Unmarked(part int, isProven bool) {
+	r := m.newRound(part, m.load(part))
+	if anchor := r.anchor(); anchor != nil && (!isProven || len(r.origins) == 0) {
+		base := state{batches: anchor.included(), history: history{label: r.label, forks: slices.Clone(r.forks)}}
+		r.origins = origins{r.provisional} // a replica that takes over makes the same choice
+		if len(base.origins) > 0 && len(base.batches) > 0 {
+			f := r.foreignFork(base.origins)
+			f.base = r.ownUsage(base, f)
+			f.Known.AsOf = anchor.Known.AsOf
+		}
+	}
+	r.settle()
+	m.finish(&r)
+}
+
+// settle ends the wait for disks.
+func (h *history) settle() {
+	h.provisional = 0
+	for _, f := range h.forks {
+		f.Anchor = false
+		f.Settled = true
+	}
+}
+
+// anyProcess stands in fork.Asked for the process that a recovery has just read.
+const anyProcess = -1
+
+// ask makes a fork wait for the disk of a node.
+func (f *fork) ask(node string, stamp int64) {
+	if f.Waiting == nil {
+		f.Waiting = make(map[string]bool)
+	}
+	f.Waiting[node] = true
+	f.noteAsked(node, stamp)
+}
+
+func (f *fork) noteAsked(node string, stamp int64) {
+	if f.Asked == nil {
+		f.Asked = make(map[string]int64)
+	}
+	f.Asked[node] = stamp
+}
+
+// readers returns the forks that take the disks of a marked partition.
+func (h history) readers() []*fork {
+	if anchor := h.anchor(); anchor != nil {
+		return []*fork{anchor}
+	}
+	return slices.DeleteFunc(slices.Clone(h.forks), func(f *fork) bool { return !f.isHeld() })
+}
+
+// ReadDisks asks some nodes for their usage of a marked partition, and returns those whose usage is not merged
+// yet. processes has the start time of each, because a node may restart with another disk. The lock is held.
+func (m *Merger) ReadDisks(part int, processes map[string]int64) (pending []string) {
+	isNew := func(f *fork) bool {
+		for node, process := range processes {
+			if asked, ok := f.Asked[node]; !ok || asked != process {
+				return true
+			}
+		}
+		return false
+	}
+	if m.cfg.ReadDisk == nil {
+		return nil
+	}
+	if slices.ContainsFunc(m.outline(part).readers(), isNew) {
+		h := m.load(part)
+		for _, f := range h.readers() {
+			for node, process := range processes {
+				if asked, ok := f.Asked[node]; ok && (asked == process || asked == anyProcess) {
+					f.noteAsked(node, process)
+				} else {
+					f.ask(node, process)
+				}
+			}
+		}
+		m.store(part, h)
+	}
+	readers := m.outline(part).readers()
+	for node := range processes {
+		if slices.ContainsFunc(readers, func(f *fork) bool { return f.Waiting[node] }) {
+			pending = append(pending, node)
+		}
+	}
+	return pending
+}
+
+// takeState merges a complete state from disks.
+func (r *round) takeState(disks DiskState) {
+	s, anchor := disks.state(), r.anchor()
+	if anchor == nil || !s.AsOf.After(anchor.Known.AsOf) {
+		r.adopt(s)
+		return
+	}
+	// After a further takeover, s may descend from this very state, and have its provisional usage already.
+	if anchor != r.forks[len(r.forks)-1] && s.AsOf.After(anchor.Began) {
+		anchor.amended = r.table.SnapshotDurable(r.part, r.now, time.Now())
+		anchor.Amended = true
+	}
+	s.Copy = anchor.Known.Copy
+	s.Line = anchor.Known.Line
+	r.rebase(anchor, s)
+}
+
+// rebase is replace for a state with any label.
+func (r *round) rebase(f *fork, s state) {
+	i := slices.Index(r.forks, f)
+	former := state{version: f.Known, batches: f.included()}
+	former.history = history{label: r.label, forks: slices.Clone(r.forks[:i+1])}
+	anchor, next := former.anchor(), s.anchor()
+	switch {
+	case anchor == nil && !r.family().meets(s.family()):
+		if s.provisional == 0 {
+			r.adopt(s)
+		}
+		return
+	case anchor == nil:
+		if next != nil {
+			s.settle()
+		}
+		r.origins = r.family().with(s.origins)
+	case next != nil && next.Known.AsOf.Before(anchor.Known.AsOf.Add(-diskLag)): // it would undo newer usage
+		return
+	default:
+		r.origins = s.family()
+		next = cmp.Or(next, f)
+		next.takeWaitsOf(anchor)
+	}
+	r.replace(f, s)
+	if anchor != nil && !slices.Contains(r.forks, next) {
+		next = f
+	}
+	if anchor != nil {
+		r.setAnchor(next)
+	}
+	r.adopt(former)
+}
+
+// takeWaitsOf moves the wait for disks from one anchor to the next.
+func (f *fork) takeWaitsOf(anchor *fork) {
+	if f == anchor {
+		return
+	}
+	f.Asked = nil
+	for node := range anchor.Waiting {
+		f.ask(node, anyProcess)
+		anchor.Waiting[node] = false
+	}
+}

@@ -1,0 +1,105 @@
+package merge
+
+import (
+	"cmp"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/table"
+)
+
+// Usage of another origin is added as a whole. A foreign fork, which precedes all takeovers, has the state that
+// was added as its base. A newer state of that origin therefore adds only the difference.
+
+// foreignLife is how long a foreign fork accepts newer states. A disk that is later has no settings to give.
+const foreignLife = table.RemovedFor
+
+func (f *fork) isForeign() bool { return len(f.Origins) > 0 }
+
+// included returns all origins whose usage a partition has.
+func (h history) included() origins {
+	all := h.family()
+	for _, f := range h.forks {
+		all = all.with(f.Origins)
+	}
+	return all
+}
+
+// foreignFork returns the fork for usage of some origins, and creates it if necessary.
+func (h *history) foreignFork(of origins) *fork {
+	for _, f := range h.forks {
+		if f.Origins.has(of[0]) {
+			return f
+		}
+	}
+	f := &fork{Began: time.Now(), Founding: true, Origins: slices.DeleteFunc(slices.Clone(of), h.included().has)}
+	h.forks = slices.Insert(h.forks, 0, f)
+	h.latest = cmp.Or(h.latest, f.Began)
+	return f
+}
+
+// adopt adds the usage of other origins that s has, and the partition lacks.
+func (r *round) adopt(s state) {
+	for _, f := range s.forks {
+		if f.isForeign() {
+			r.adopt(state{version: f.Known, batches: f.base, history: history{label: label{origins: f.Origins}}})
+		}
+	}
+	if len(s.family()) == 0 || len(s.batches) == 0 || r.family().meets(s.family()) {
+		return
+	}
+	f := r.foreignFork(s.family())
+	if !s.AsOf.After(f.Known.AsOf) {
+		return
+	}
+	if !s.included().covers(f.Origins) { // the difference would refund the usage of the other origins
+		return
+	}
+	s.batches = r.ownUsage(s, f)
+	r.correct(f, r.diff(f, f.base, s), nil)
+	f.base = s.batches
+	f.Known.AsOf = s.AsOf
+}
+
+// ownUsage returns s without the usage that other foreign forks than f account for.
+func (r *round) ownUsage(s state, f *fork) []table.Batch {
+	var refunds []table.Correction
+	subtract := func(other *fork) {
+		some, err := r.table.Diff(table.Divergence{Before: other.base}, r.now, time.Now())
+		r.err = errors.Join(r.err, err)
+		refunds = append(refunds, some...)
+	}
+	for _, other := range s.forks {
+		if other.isForeign() && !other.Origins.meets(f.Origins) {
+			subtract(other)
+		}
+	}
+	for _, other := range r.forks {
+		if other != f && other.Origins.meets(s.family()) {
+			subtract(other)
+		}
+	}
+	own, err := r.table.Amend(s.batches, refunds, r.now, time.Now())
+	r.err = errors.Join(r.err, err)
+	return own
+}
+
+// Restored is Recovered for a node with fixed members, whose own disk is the only one. The node is not running.
+func (m *Merger) Restored(part int, found DiskState, isAlone bool) error {
+	r := m.newRound(part, found.history)
+	for _, other := range found.others {
+		r.adopt(other.state())
+	}
+	h := history{latest: time.Now(), label: label{origins: r.included()}}
+	if found.asOf().IsZero() && isAlone && m.cfg.Labels() {
+		h.origins = origins{newOrigin()}
+	}
+	if h.encode() != nil {
+		m.cfg.Owned.Ledgers[part].Log = h.log()
+	}
+	return r.err
+}
+
+func newOrigin() uint64 { return max(rand.Uint64(), legacyOrigin+1) }

@@ -1,0 +1,156 @@
+package keystore
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"sync"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
+	"github.com/drossel-dev/drossel/node/internal/settings/lineage"
+)
+
+// Tables and stores keep the entry with the higher number. So wherever an entry may meet an independent
+// version, it is merged first: when an owner loads or is offered it, and before it replaces one on disk.
+
+// isCombined reports whether a merge has made a new entry, instead of choosing a or b.
+func isCombined(merged, a, b table.Entry) bool { return merged.Number > max(a.Number, b.Number) }
+
+// mergeOwned merges a stored entry with the one in an owned partition, and returns the entry to put there.
+// The caller holds numbering.
+func (l *Limits) mergeOwned(part int, e table.Entry) table.Entry {
+	current := l.cfg.Owned.StoredEntry(part, e.ID)
+	merged := Merge(current, e)
+	l.merges.note(merged, current, e)
+	return merged
+}
+
+// Put merges loaded entries into an owned partition, which may be closed. If saved is set, they are on this
+// node's disk.
+func (l *Limits) Put(part int, entries []table.Entry, saved bool) {
+	l.numbering.Lock()
+	defer l.numbering.Unlock()
+	for _, e := range entries {
+		merged := l.mergeOwned(part, e)
+		l.cfg.Owned.LoadEntries(part, []table.Entry{merged}, saved && merged == e)
+	}
+}
+
+// Stored returns the entry of a key in a store. Its number is 0 if there is none.
+func Stored(s Store, id bucket.ID) (table.Entry, error) {
+	before := bucket.ID{Hi: id.Hi, Lo: id.Lo - 1}
+	if id.Lo == 0 {
+		before.Hi--
+	}
+	next, err := s.Entries(before, 1)
+	if len(next) == 0 || next[0].ID != id {
+		return table.Entry{ID: id}, err
+	}
+	return next[0], err
+}
+
+// keep writes entries to disk. The disk may have the only copy of an independent version, which it has not
+// offered yet.
+func (l *Limits) keep(entries []table.Entry) error {
+	isOutdated := sync.OnceValue(func() bool { return l.cfg.Custody.IsOutdated(context.Background()) })
+	for i, e := range entries {
+		if !l.cfg.Merges() {
+			break
+		}
+		stored, err := Stored(l.cfg.Store, e.ID)
+		if err != nil {
+			return err
+		}
+		merged := Merge(stored, e)
+		if !isCombined(merged, stored, e) {
+			continue
+		}
+		if isOld(stored) && isOutdated() { // it may have been deleted before e was created
+			continue
+		}
+		entries[i] = merged
+		l.merges.note(merged, stored, e)
+		defer l.Offer(l.cfg.Partition(e.ID))
+	}
+	return l.cfg.Store.KeepEntries(entries)
+}
+
+// A mergeLog collects merges until they are audited, which may wait for the disk.
+type mergeLog struct {
+	due clock.Wake
+
+	mu     sync.Mutex
+	merged []table.Entry
+}
+
+// IsNotable reports whether the result of a merge differs from the later of its versions.
+func IsNotable(merged, a, b table.Entry) bool {
+	if a.Number > b.Number {
+		a, b = b, a
+	}
+	text := lineage.Text(merged.Text)
+	isName := strings.HasPrefix(text, table.NameMark) && spaceOf(text) == ""
+	return isCombined(merged, a, b) && !isName && text != lineage.Text(b.Text)
+}
+
+func (m *mergeLog) note(merged, a, b table.Entry) {
+	if !IsNotable(merged, a, b) {
+		return
+	}
+	if lineage.Text(merged.Text) == "" { // only the other version tells what was removed
+		merged.Number = 0
+		merged.Text = cmp.Or(lineage.Text(a.Text), lineage.Text(b.Text))
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.merged = append(m.merged, merged)
+	m.due.Send()
+}
+
+// A Merged describes a setting whose versions were combined. At most one of Customer, APIKey and Key is set.
+type Merged struct {
+	Customer *policy.Customer
+	APIKey   *policy.APIKey
+	Key      policy.ListedKey // with its Text; it has no Policy if the name is not stored
+	Removed  bool
+}
+
+// ReportMerges passes this node's merges to report, until ctx ends.
+func (l *Limits) ReportMerges(ctx context.Context, report func([]Merged)) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-l.merges.due:
+		}
+		clock.Sleep(ctx, saveInterval) // for the rest of the batch, and its names
+		l.merges.mu.Lock()
+		entries := l.merges.merged
+		l.merges.merged = nil
+		l.merges.mu.Unlock()
+		all := make([]Merged, len(entries))
+		for i, e := range entries {
+			all[i] = l.describe(e)
+		}
+		report(all)
+	}
+}
+
+func (l *Limits) describe(e table.Entry) Merged {
+	m := Merged{Removed: e.Number == 0}
+	switch text := lineage.Text(e.Text); spaceOf(text) {
+	case customerSpace:
+		m.Customer, _ = ReadCustomer(text)
+	case apiKeySpace:
+		m.APIKey, _ = ReadAPIKey(text)
+	case "":
+		part, id := l.cfg.Partition(e.ID), l.nameID(e.ID)
+		name := cmp.Or(l.cfg.Owned.StoredEntry(part, id).Text, l.cfg.Copies.StoredEntry(part, id).Text)
+		_, m.Key, _ = readName(lineage.Text(name))
+		m.Key.Text = text
+	}
+	return m
+}
