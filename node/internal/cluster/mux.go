@@ -11,7 +11,11 @@ import (
 
 // A Mux dispatches calls from other nodes to the handlers that Call.Handle registers. The zero value
 // has none.
-type Mux struct{ handlers map[transport.Method]handler }
+type Mux struct {
+	handlers map[transport.Method]handler
+	// ServeTunnel takes over a stream after its OpenTunnel call. Set it before the node starts.
+	ServeTunnel func(from transport.Hello, request []byte, s transport.Stream) error
+}
 
 type handler struct {
 	slow  bool
@@ -62,6 +66,9 @@ func (m *Mux) ServeCalls(from transport.Hello, s transport.Stream) error {
 			return err
 		}
 		switch {
+		case c.Method == OpenTunnel && m.ServeTunnel != nil:
+			slow.Wait() // their replies must not enter the tunnel
+			return m.ServeTunnel(from, c.Body, s)
 		case !m.handlers[c.Method].slow:
 			err = answer(c)
 		case len(slots) == cap(slots):

@@ -28,6 +28,8 @@ type Peer struct {
 	// Leases is the result of Config.Leases for this peer.
 	Leases Outgoing
 
+	dialDetour func(context.Context) (transport.Peer, error) // nil for a direct connection
+
 	set      *Set
 	isVisit  bool // it carries only calls, whose callers report failures
 	isSlow   bool // the last attempt has taken dialTimeout or more; only dial uses it
@@ -106,10 +108,15 @@ var errTooManyFrames = errors.New("the peer acknowledged more frames than were s
 
 // connect returns a peer whose goroutine keeps it connected until it is closed.
 func (s *Set) connect(m ring.Member, isVisit bool) *Peer {
+	return s.start(&Peer{Member: m, isVisit: isVisit, isSlow: isVisit}) // a thousand visits may begin at once
+}
+
+func (s *Set) start(p *Peer) *Peer {
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &Peer{Member: m, set: s, cancel: cancel, wake: make(chan struct{}, 1), tried: make(chan struct{})}
-	p.isVisit = isVisit
-	p.isSlow = isVisit // a thousand may begin at once
+	p.set = s
+	p.cancel = cancel
+	p.wake = make(chan struct{}, 1)
+	p.tried = make(chan struct{})
 	p.messages.set = s
 	p.Leases = s.cfg.Leases(p)
 	s.connections.Go(func() { p.run(ctx) })
@@ -175,7 +182,7 @@ func (p *Peer) close() {
 // run keeps the peer connected, reconnecting with backoff, until ctx is done.
 func (p *Peer) run(ctx context.Context) {
 	log := p.set.cfg.Logger.With("peer", p.Member.ID, "address", p.Member.Peer)
-	if p.isVisit {
+	if p.isVisit || p.dialDetour != nil {
 		log = slog.New(slog.DiscardHandler)
 	}
 	backoff := minBackoff
@@ -218,7 +225,7 @@ func (p *Peer) dial(ctx context.Context) (transport.Peer, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	conn, err := p.set.cfg.Dial(ctx, p.Member.Peer)
+	conn, err := p.open(ctx)
 	p.isSlow = time.Since(began) >= dialTimeout
 	if err != nil {
 		return nil, err
@@ -229,6 +236,13 @@ func (p *Peer) dial(ctx context.Context) (transport.Peer, error) {
 			transport.ErrRefused, p.Member.ID, h.ID)
 	}
 	return conn, nil
+}
+
+func (p *Peer) open(ctx context.Context) (transport.Peer, error) {
+	if p.dialDetour != nil {
+		return p.dialDetour(ctx)
+	}
+	return p.set.cfg.Dial(ctx, p.Member.Peer)
 }
 
 // serveConn sends and receives until the connection ends, and returns the reason.

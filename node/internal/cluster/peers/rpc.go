@@ -5,16 +5,19 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/drossel-dev/drossel/transport"
 )
 
 // rpc multiplexes calls over the bulk stream of a connection. The zero value is disconnected.
 type rpc struct {
-	mu      sync.Mutex
-	stream  transport.Stream // nil while not connected
-	number  uint64
-	waiting map[uint64]chan reply
+	mu       sync.Mutex
+	stream   transport.Stream // nil while not connected
+	number   uint64
+	waiting  map[uint64]chan reply
+	calledAt time.Duration // of the first call since the last reply, on the timer clock, or 0
+	isProbed bool          // a probe was sent since the last reply
 
 	sending sync.Mutex // held while a call is sent
 }
@@ -36,6 +39,7 @@ func (c *rpc) fail() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.stream = nil
+	c.resetProbeLocked()
 	for number, done := range c.waiting {
 		delete(c.waiting, number)
 		done <- reply{err: transport.ErrNotConnected}
@@ -56,6 +60,9 @@ func (p *Peer) Call(ctx context.Context, m transport.Method, body []byte) ([]byt
 	c.number++
 	number, done := c.number, make(chan reply, 1)
 	c.waiting[number] = done
+	if c.calledAt == 0 {
+		c.calledAt = p.set.elapsed()
+	}
 	c.mu.Unlock()
 
 	c.sending.Lock()
@@ -73,6 +80,34 @@ func (p *Peer) Call(ctx context.Context, m transport.Method, body []byte) ([]byt
 		c.mu.Unlock()
 		return nil, ctx.Err()
 	}
+}
+
+// Unanswered returns how long calls have gone without any reply, and whether a probe is among them.
+func (p *Peer) Unanswered() (d time.Duration, isProbed bool) {
+	c := &p.rpc
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.calledAt != 0 {
+		d = p.set.elapsed() - c.calledAt
+	}
+	return d, c.isProbed
+}
+
+// Probe sends an empty call in the background, unless one is unanswered. The peer must answer or refuse it at
+// once, which tells slow calls from a link that drops all packets.
+func (p *Peer) Probe(m transport.Method) {
+	c := &p.rpc
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.stream != nil && !c.isProbed {
+		c.isProbed = true
+		p.set.connections.Go(func() { _, _ = p.Call(context.Background(), m, nil) }) // ends with the connection
+	}
+}
+
+func (c *rpc) resetProbeLocked() {
+	c.calledAt = 0
+	c.isProbed = false
 }
 
 // receive reassembles replies and delivers them, until the stream ends.
@@ -101,6 +136,7 @@ func (c *rpc) receive(s transport.Stream) error {
 			r = reply{err: errors.New(string(body))}
 		}
 		c.mu.Lock()
+		c.resetProbeLocked()
 		if done := c.waiting[part.Number]; done != nil {
 			delete(c.waiting, part.Number)
 			done <- r
