@@ -19,7 +19,7 @@ func (cs *Customers) RecordRefund(ctx context.Context, id string, req *policy.Re
 	if errors.Is(err, policy.ErrInvalid) {
 		return
 	}
-	r := audit.Record{Action: "customer.refund", Name: req.Policy, Key: []string{id}, After: describeRefund(req)}
+	r := audit.Record{Action: audit.CustomerRefund, Name: req.Policy, Key: []string{id}, After: describeRefund(req)}
 	r.Outcome, r.Detail = outcomeOfWrite(err)
 	if err == nil && d.Degraded {
 		r.Outcome = audit.Partly

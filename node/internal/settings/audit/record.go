@@ -61,6 +61,7 @@ const (
 	APIKeyRevoke   = "api_key.revoke"
 	CustomerSet    = "customer.set"
 	CustomerRemove = "customer.remove"
+	CustomerRefund = "customer.refund"
 	KeyForget      = "key.forget"    // a customer's data was erased
 	KeyReset       = "key.reset"     // the usage of a key was cleared
 	CreditsAdd     = "credits.add"   // a balance was topped up
@@ -111,19 +112,19 @@ func (r *Record) forget() {
 	r.Forgotten = true
 }
 
-// IsOfCustomer reports whether r describes a change of a customer record. Its Key is the customer's ID.
+// IsOfCustomer reports whether r describes a refund or a change of a record. Its Key is the customer's ID.
 func (r *Record) IsOfCustomer() bool { return strings.HasPrefix(r.Action, "customer.") }
 
 // kind returns the category whose bound applies to r.
 func (r *Record) kind() string {
+	if r.Action == KeyReset || r.Action == CustomerRefund {
+		return kindResets
+	}
 	if strings.HasPrefix(r.Action, "limits.") || strings.HasPrefix(r.Action, "api_key.") || r.IsOfCustomer() {
 		return kindLimits
 	}
 	if r.Action == CreditsAdd {
 		return kindLimits
-	}
-	if r.Action == KeyReset {
-		return kindResets
 	}
 	return kindOther
 }
