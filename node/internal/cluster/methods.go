@@ -27,6 +27,10 @@ const (
 	AskLineage transport.Method = 111
 	// AskKeyChanges asks a member which API keys and customer records have changed at any owner.
 	AskKeyChanges transport.Method = 112
+	// OpenTunnel turns a new bulk stream into one hop of a tunnel.
+	OpenTunnel transport.Method = 120
+	// Probe tests whether a connection still delivers frames.
+	Probe transport.Method = 121
 	// ReportAllowances reports the tokens that the sender has admitted from allowances, and renews them.
 	ReportAllowances transport.Method = 92
 )
