@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"testing/synctest"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -93,6 +94,7 @@ func (r *largeRun) audit(event string, customers []*customer, faults, replicasLo
 		allowance    = 16 / customerCost
 		unreplicated = int64(time.Duration(moment)/customerInterval) + 1
 	)
+	synctest.Wait() // the counts must not change while they are read
 	var takeovers, lostAnswers, local int64
 	r.mu.Lock()
 	if faults { // instances that are killed together count once

@@ -6,5 +6,5 @@
 // share that started at the known level. The share itself is not drained, so the next answer of an owner
 // replaces all that was assumed.
 //
-// The package admits nothing, and its memory is bounded.
+// The package does not admit anything, and its memory is bounded.
 package exhausted
