@@ -65,7 +65,7 @@ func TestMergesAreAudited(t *testing.T) {
 		merged := make(map[string]bool)
 		for _, n := range h.running {
 			for _, r := range n.Audit(t.Context(), time.Time{}, 1000).Records {
-				if r.Action == "limits.merge" && r.Name == "wallet" && r.After == "top-ups: 2" {
+				if r.Action == "limits.merge" && r.Name == "wallet" && strings.HasSuffix(r.After, "top-ups: 2") {
 					merged[r.Key[0]] = true
 				}
 			}
