@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"testing/synctest"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -134,6 +135,7 @@ func (h *history) spendAll(names ...string) {
 		a.spend(ctx, n, operation{possible: true, copies: min(len(names), 2), nodes: names})
 	})
 	time.Sleep(crashBound)
+	synctest.Wait()
 }
 
 // judge reads one limit of each account, and returns how many were unavailable.

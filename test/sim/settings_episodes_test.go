@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/store"
 )
@@ -123,6 +124,9 @@ func (h *history) useSecondCluster() {
 			defer func() { s.suspended = s.suspended.with(before, true) }()
 		case *storedAPIKey:
 			before := s.user
+			if time.Since(s.changed) > table.RemovedFor-2*time.Hour { // a revocation may be forgotten
+				before = append(before, "forgotten")
+			}
 			defer func() { s.user = s.user.with(before, "") }()
 		}
 	}

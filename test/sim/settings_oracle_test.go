@@ -110,6 +110,7 @@ func (c *customerRecord) read(ctx context.Context, n *node.Node) (string, bool, 
 type storedAPIKey struct {
 	text      string
 	user      register[string]
+	changed   time.Time
 	users     int
 	changedAt *node.Node
 }
@@ -123,6 +124,7 @@ func (k *storedAPIKey) change(ctx context.Context, n *node.Node, r *rand.Rand) e
 	err := n.SetAPIKeys(ctx, []policy.APIKey{key})[0].Err
 	if err == nil {
 		k.changedAt = n
+		k.changed = time.Now()
 	}
 	k.user.note(key.User, err)
 	return err

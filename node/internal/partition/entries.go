@@ -12,7 +12,6 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/base/clock"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/partition/custody"
-	"github.com/drossel-dev/drossel/node/internal/settings/lineage"
 )
 
 // Settings, the entries of a table, are stored apart from the buckets. Package custody decides whose
@@ -99,7 +98,7 @@ func (m *Manager) loadEntries(ctx context.Context, nodes []string, parts []int, 
 			}
 			m.cfg.Settings.Put(part, entries, node == m.cfg.Name)
 			for _, e := range entries {
-				if lineage.Text(e.Text) == "" && e.Number < oldest {
+				if _, text := table.CutLineage(e.Text); text == "" && e.Number < oldest {
 					oldTombstones[part] = append(oldTombstones[part], e)
 				}
 			}
