@@ -77,6 +77,25 @@ func TestMergesAreAudited(t *testing.T) {
 	})
 }
 
+// The quorum returns after so long that it removes n2 at once.
+func TestRemovedReplicaIsAwaited(t *testing.T) {
+	withSettings(t, 4, func(o *settingsOracle) {
+		o.kill("n2", "n4")
+		time.Sleep(settingsForget + 600*time.Millisecond)
+		o.dirs["n4"] = new(dataDir)
+		o.start("n4")
+		o.settle()
+		if err := o.giveUp("n4", "n1"); err != nil {
+			o.t.Fatal(err)
+		}
+		time.Sleep(time.Second)
+		o.readAll(o.names()...)
+		o.start("n2")
+		o.settle()
+		o.wantAll()
+	})
+}
+
 // The node's seeds still list the members that have left.
 func TestLastMemberRestarts(t *testing.T) {
 	withSettings(t, 2, func(o *settingsOracle) {

@@ -187,6 +187,17 @@ func (t *Tracker) newMark(now bucket.Instant, lost ownership.Member) *mark {
 			}
 		}
 	}
+	// A quorum that returns may remove a silent member before it has taken over all partitions.
+	for node, l := range missed {
+		if l.At >= m.since && owners[node] == 0 {
+			owners[node] = l.Incarnation
+		}
+	}
+	for node, incarnation := range owners {
+		if t.cfg.HasDisk && !slices.Contains(members, node) {
+			m.await(node, startOf(incarnation))
+		}
+	}
 	return m
 }
 
