@@ -40,6 +40,17 @@ func TestSettingsHistories(t *testing.T) {
 	}
 }
 
+// TestRareSettingsHistories plays the histories in which three origins meet, a claim is outdated, or two
+// minorities continue from one state.
+func TestRareSettingsHistories(t *testing.T) {
+	machine.Heavy(t)
+	for _, s := range []uint64{241, 469, 533, 547, 563, 710} {
+		t.Run(fmt.Sprint("seed ", s), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { playHistory(t, s) })
+		})
+	}
+}
+
 // TestSettingsWithGuests moves the seats between the faults, by replacing nodes under new names.
 func TestSettingsWithGuests(t *testing.T) {
 	for i := range uint64(cmp.Or(*fleets, machine.Few(1, 3))) {

@@ -69,16 +69,6 @@ func (m *mark) nodes(state diskState) (nodes []string) {
 	return nodes
 }
 
-// awaitedSince returns the last time at which an awaited disk was in use.
-func (m *mark) awaitedSince() (since millis) {
-	for _, d := range m.disks {
-		if d.state == awaited {
-			since = max(since, d.since)
-		}
-	}
-	return since
-}
-
 func (m mark) clone() mark {
 	m.disks = maps.Clone(m.disks)
 	return m

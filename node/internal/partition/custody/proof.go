@@ -172,7 +172,7 @@ func (e *evidence) hasOtherCopy(m mark, part int, nodes []string) bool {
 	}
 	return slices.ContainsFunc(nodes, func(node string) bool {
 		r := e.reports[node]
-		if c, ok := r.Past.claimAt(m.awaitedSince()); ok && e.heldAt(r.Past.Node, &c.claim, part, min(m.since, c.Until)) {
+		if c, ok := r.Current.earlierClaim(m); ok && e.heldAt(r.Past.Node, &c.claim, part, min(m.since, c.Until)) {
 			return true
 		}
 		return r.Opaque || r.Past.isLegacy() || e.heldAt(r.Past.Node, &r.Past.Claim, part, m.since) ||
@@ -207,9 +207,9 @@ func (e *evidence) heldAt(node string, c *claim, part int, since millis) bool {
 func (e *evidence) hasLastHolder(m mark, part int, nodes []string) bool {
 	return m.interrupted && slices.ContainsFunc(nodes, func(node string) bool {
 		holder := &e.reports[node].Past
-		c, ok := holder.claimAt(m.awaitedSince())
+		c, ok := e.reports[node].Current.earlierClaim(m)
 		if !ok || c.Incarnation == holder.Claim.Incarnation {
-			c = earlierClaim{holder.Claim, math.MaxInt64}
+			c = earlierClaim{claim: holder.Claim, Until: math.MaxInt64}
 		}
 		if !e.reports[node].HasDisk || !c.Partitions.has(part) {
 			return false

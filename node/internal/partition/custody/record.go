@@ -58,6 +58,8 @@ type claim struct {
 type earlierClaim struct {
 	claim
 	Until millis `json:"until"`
+	// Absent lists the members that have not rejoined since. The claim proves nothing about other disks.
+	Absent []string `json:"absent"`
 }
 
 // A wait lists the partitions that wait for one disk.
@@ -140,19 +142,31 @@ func (r record) restarted(now millis) record {
 		r.Written = r.Created
 	}
 	if n := len(r.Earlier); r.Claim.Incarnation != 0 && (n == 0 || r.Earlier[n-1].Incarnation != r.Claim.Incarnation) {
-		r.Earlier = append(r.Earlier[max(n+1-maxEarlier, 0):], earlierClaim{r.Claim, now})
+		r.Earlier = append(r.Earlier[max(n+1-maxEarlier, 0):], earlierClaim{r.Claim, now, r.Claim.Members})
 	}
 	return r
 }
 
-// claimAt returns the claim of an earlier process that was current at a time.
-func (r *record) claimAt(at millis) (c earlierClaim, ok bool) {
+// earlierClaim returns the claim that was current when the disks that m waits for were last in use.
+func (r *record) earlierClaim(m mark) (c earlierClaim, ok bool) {
 	for _, c := range r.Earlier {
-		if startOf(c.Incarnation) <= at && at <= c.Until {
+		hasRunSince := func(node string) bool { return !slices.Contains(c.Absent, node) || m.disks[node].since > c.Until }
+		if !slices.ContainsFunc(m.nodes(awaited), hasRunSince) {
 			return c, true
 		}
 	}
 	return c, false
+}
+
+// withoutRejoined returns the claims that still have absent members.
+func withoutRejoined(claims []earlierClaim, hasRejoined func(node string) bool) (rest []earlierClaim) {
+	for _, c := range claims {
+		c.Absent = slices.DeleteFunc(slices.Clone(c.Absent), hasRejoined)
+		if len(c.Absent) > 0 {
+			rest = append(rest, c)
+		}
+	}
+	return rest
 }
 
 // hasHistory reports whether the disk has been part of a cluster.

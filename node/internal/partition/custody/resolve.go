@@ -127,6 +127,10 @@ func (t *Tracker) learnDisks(ctx context.Context) {
 	defer t.cfg.Lock.Unlock()
 	for node, r := range reports {
 		t.hasDisk[node] = r.HasDisk
+		// A record has only the latest loss of each node, so a proof could no longer find this one.
+		t.current.Earlier = slices.DeleteFunc(slices.Clone(t.current.Earlier), func(c earlierClaim) bool {
+			return r.Past.hasMissed(t.cfg.Name, c.Incarnation, c.Until)
+		})
 	}
 }
 

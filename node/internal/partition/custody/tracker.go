@@ -160,6 +160,9 @@ func (t *Tracker) completeAt() millis {
 	return at
 }
 
+// hasRejoined reports whether a process of a node has been a member since all nodes last stopped.
+func (t *Tracker) hasRejoined(node string) bool { return startOf(t.machine.List().Newest(node)) != 0 }
+
 // newMark returns a mark that waits for all members, except those that were lost long ago.
 func (t *Tracker) newMark(now bucket.Instant, lost ownership.Member) *mark {
 	m := &mark{since: t.completeAt(), disks: make(map[string]disk)}
@@ -178,7 +181,7 @@ func (t *Tracker) newMark(now bucket.Instant, lost ownership.Member) *mark {
 			l, wasLost := missed[node]
 			switch {
 			case heard != (node == t.cfg.Name || t.machine.Hears(now, node)):
-			case !heard && startOf(t.machine.List().Newest(node)) == 0 && t.stopped != 0: // absent since the restart
+			case !heard && !t.hasRejoined(node) && t.stopped != 0:
 				m.await(node, t.stopped)
 			case wasLost && l.At >= m.since-longGone: // it may be back with an empty disk already
 				m.await(node, startOf(l.Incarnation))
@@ -321,6 +324,7 @@ func (t *Tracker) refresh() {
 		next.Outdated = next.Written
 		t.cfg.OfferAll()
 	}
+	next.Earlier = withoutRejoined(next.Earlier, t.hasRejoined)
 	var held bitSet
 	held, next.Awaited = t.holdings()
 	if len(held) > 0 && len(next.Awaited) == 0 {

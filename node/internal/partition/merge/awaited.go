@@ -38,6 +38,7 @@ func (m *Merger) makeProvisional(part int, h *history, f *fork) {
 		// Only the anchor may merge, or a state would be added twice.
 		m.applyMarks(part, f.clearMarks(f.Marked...))
 		f.Waiting = nil
+		h.provisional = newOrigin() // the former owner may continue on the other side of a network partition
 		return
 	}
 	if !m.cfg.Labels() || !m.cfg.Owned.Ledgers[part].isMarked() {
@@ -61,11 +62,16 @@ func (m *Merger) Marked(part int, completeUntil time.Time) {
 		return
 	}
 	claim := m.parts[part].claim
-	f := &fork{Claim: claim, Began: time.Now(), Line: m.machine.Line(), Floor: h.latest, base: m.snapshot(m.cfg.Owned, part)}
-	f.Known = version{ownership.Copy{Partition: part, Claim: claim, Seq: finalSeq}, f.Line, completeUntil}
-	m.makeProvisional(part, &h, f)
-	h.latest = cmp.Or(h.latest, f.Began)
-	h.forks = append(h.forks, f)
+	// If a minority yields, it sends the difference from the base of its takeover, which must follow the merges.
+	isTakeover := func(f *fork) bool { return f.Minority && f.Claim == claim && f.Began.After(completeUntil) }
+	if n := len(h.forks); n == 0 || !isTakeover(h.forks[n-1]) {
+		f := &fork{Claim: claim, Began: time.Now(), Line: m.machine.Line(), Floor: h.latest}
+		f.Known = version{ownership.Copy{Partition: part, Claim: claim, Seq: finalSeq}, f.Line, completeUntil}
+		f.base = m.snapshot(m.cfg.Owned, part)
+		h.latest = cmp.Or(h.latest, f.Began)
+		h.forks = append(h.forks, f)
+	}
+	m.makeProvisional(part, &h, h.forks[len(h.forks)-1])
 	m.store(part, h)
 }
 
@@ -78,9 +84,11 @@ func (m *Merger) Unmarked(part int, isProven bool) {
 	r := m.newRound(part, m.load(part))
 	if anchor := r.anchor(); anchor != nil && (!isProven || len(r.origins) == 0) {
 		base := state{batches: anchor.included(), history: history{label: r.label, forks: slices.Clone(r.forks)}}
-		r.origins = origins{r.provisional} // a replica that takes over makes the same choice
+		// A replica that takes over before it has heard of this must choose the same origin.
+		r.origins = origins{uint64(anchor.Began.UnixNano()) + anchor.Claim.Incarnation}
 		if len(base.origins) > 0 && len(base.batches) > 0 {
 			f := r.foreignFork(base.origins)
+			f.Origins = base.origins
 			f.base = r.ownUsage(base, f)
 			f.Known.AsOf = anchor.Known.AsOf
 		}
@@ -180,6 +188,10 @@ func (r *round) takeState(disks DiskState) {
 
 // rebase is replace for a state with any label.
 func (r *round) rebase(f *fork, s state) {
+	// s may descend from f itself. Its copy of f would then be given the base of f, and add it again.
+	if i := slices.IndexFunc(s.forks, f.is); i >= 0 {
+		s.history = s.without(i)
+	}
 	i := slices.Index(r.forks, f)
 	former := state{version: f.Known, batches: f.included()}
 	former.history = history{label: r.label, forks: slices.Clone(r.forks[:i+1])}

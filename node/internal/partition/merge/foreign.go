@@ -22,7 +22,9 @@ func (f *fork) isForeign() bool { return len(f.Origins) > 0 }
 func (h history) included() origins {
 	all := h.family()
 	for _, f := range h.forks {
-		all = all.with(f.Origins)
+		if !f.Known.AsOf.IsZero() {
+			all = all.with(f.Origins)
+		}
 	}
 	return all
 }
@@ -34,7 +36,7 @@ func (h *history) foreignFork(of origins) *fork {
 			return f
 		}
 	}
-	f := &fork{Began: time.Now(), Founding: true, Origins: slices.DeleteFunc(slices.Clone(of), h.included().has)}
+	f := &fork{Began: time.Now(), Founding: true, Origins: origins{of[0]}}
 	h.forks = slices.Insert(h.forks, 0, f)
 	h.latest = cmp.Or(h.latest, f.Began)
 	return f
@@ -57,28 +59,33 @@ func (r *round) adopt(s state) {
 	if !s.included().covers(f.Origins) { // the difference would refund the usage of the other origins
 		return
 	}
+	r.absorb(f, s.family())
 	s.batches = r.ownUsage(s, f)
 	r.correct(f, r.diff(f, f.base, s), nil)
 	f.base = s.batches
 	f.Known.AsOf = s.AsOf
 }
 
-// ownUsage returns s without the usage that other foreign forks than f account for.
-func (r *round) ownUsage(s state, f *fork) []table.Batch {
-	var refunds []table.Correction
-	subtract := func(other *fork) {
-		some, err := r.table.Diff(table.Divergence{Before: other.base}, r.now, time.Now())
-		r.err = errors.Join(r.err, err)
-		refunds = append(refunds, some...)
-	}
-	for _, other := range s.forks {
-		if other.isForeign() && !other.Origins.meets(f.Origins) {
-			subtract(other)
+// absorb makes f the only fork for origins whose usage cannot be told apart, and undoes what the others added.
+func (r *round) absorb(f *fork, all origins) {
+	f.Origins = f.Origins.with(all)
+	for i, other := range slices.Backward(slices.Clone(r.forks)) {
+		if other != f && other.Origins.meets(all) {
+			r.correct(other, r.diff(other, other.base, state{}), nil)
+			f.notes = append(f.notes, other.notes...)
+			r.forks = slices.Delete(r.forks, i, i+1)
 		}
 	}
-	for _, other := range r.forks {
-		if other != f && other.Origins.meets(s.family()) {
-			subtract(other)
+}
+
+// ownUsage returns s without the usage of the origins that f does not account for.
+func (r *round) ownUsage(s state, f *fork) []table.Batch {
+	var refunds []table.Correction
+	for _, other := range s.forks {
+		if other.isForeign() && !other.Origins.meets(f.Origins) {
+			some, err := r.table.Diff(table.Divergence{Before: other.base}, r.now, time.Now())
+			r.err = errors.Join(r.err, err)
+			refunds = append(refunds, some...)
 		}
 	}
 	own, err := r.table.Amend(s.batches, refunds, r.now, time.Now())

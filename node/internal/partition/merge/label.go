@@ -18,7 +18,7 @@ type label struct {
 	provisional uint64
 }
 
-// origins is a set of random numbers, each of which names a history that began from nothing, or from a backup.
+// origins is a set of numbers, each of which names a history that began from nothing, or from a backup.
 type origins []uint64
 
 const (
