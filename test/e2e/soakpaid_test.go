@@ -181,8 +181,10 @@ func (c *soakCustomer) judgeRefusals(x *soak) {
 	for _, r := range c.refusals {
 		i := slices.IndexFunc(x.faults, func(f *fault) bool { return r.ended >= f.begun && r.begun <= f.whole+time.Second })
 		failsClosed := r.Degraded && r.DecidedBy != "local" // credits, or an API key that the node has yet to see
+		// A node that stands still until its holds have expired cannot commit them.
+		holdsExpired := len(c.policies) > 1 && r.RetryAfter == "0.001s" && r.ended-r.begun > soakDeadline
 		switch {
-		case !r.failed && !failsClosed:
+		case !r.failed && !failsClosed && !holdsExpired:
 			x.t.Errorf("%s at %.1f s: a request that fits was denied: %+v", c.tenant, r.begun.Seconds(), r.answer)
 			return
 		case i < 0:

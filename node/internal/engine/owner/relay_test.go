@@ -81,3 +81,24 @@ func TestDrainWaitsForRelayedChecks(t *testing.T) {
 		}
 	})
 }
+
+// A release returns its cost once, also through a relay and after the hold has expired.
+func TestRelayPassesReleasesOn(t *testing.T) {
+	for _, delay := range []time.Duration{0, 5 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			nodes := newNodes(t, "a", "b")
+			nodes[0].apply(transport.Check{Cost: 3})
+			p := nodes[1].connect("sender")
+			c := holdOf(1, 6)
+			c.Within = time.Second
+			p.ask(c)
+			time.Sleep(delay)
+			nodes[0].wantRemaining("held", 1)
+			for range 2 {
+				p.in <- transport.AppendHolds(nil, &transport.HoldsFrame{Ends: []transport.HoldEnd{{ID: key, Hold: c.Hold}}})
+				time.Sleep(time.Second)
+				nodes[0].wantRemaining("released", 7)
+			}
+		})
+	}
+}
