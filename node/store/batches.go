@@ -60,12 +60,15 @@ func (s *Store) repairJournals() error {
 	if err != nil {
 		return err
 	}
+	readable := false
 	for _, n := range numbers {
 		name := s.journalPath(n)
 		validBytes, size, err := readJournal(name, func(b node.Batch) error {
 			s.dates.add(b.Wall)
+			readable = true
 			return nil
 		})
+		readable = readable || err == nil
 		var corrupt *corruptError
 		switch {
 		case err == nil:
@@ -90,6 +93,9 @@ func (s *Store) repairJournals() error {
 			}
 		}
 		s.lastJournal = n
+	}
+	if !readable {
+		return s.noteLostJournals()
 	}
 	return nil
 }
@@ -166,6 +172,7 @@ func (s *Store) KeepBatches(batches []node.Batch) (compact bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("%w: save groups in %s: %w", ErrStore, s.dir, err)
 	}
+	s.journalNoted.Do(s.noteJournal)
 	return due, nil
 }
 

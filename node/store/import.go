@@ -11,15 +11,11 @@ import (
 	"log/slog"
 	"os"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/internal/partition/custody"
-	"github.com/drossel-dev/drossel/node/internal/settings/audit"
-	"github.com/drossel-dev/drossel/node/internal/settings/keystore"
-	"github.com/drossel-dev/drossel/transport/access"
 )
 
 // Import merges a backup or an export into dir, which may be new and which no node may have open.
@@ -65,6 +61,10 @@ func Import(r io.Reader, dir string, log *slog.Logger) (sum Summary, err error) 
 	if err == nil {
 		err = s.importVersion(&h)
 	}
+	stored := make(storedUsage)
+	if err == nil && h.Backup != nil { // an export may have outdated usage
+		err = s.Batches(stored.add)
+	}
 	if err == nil && h.NeedsTokens {
 		err = s.createMarker(tokensRequiredFile)
 	}
@@ -94,7 +94,7 @@ func Import(r io.Reader, dir string, log *slog.Logger) (sum Summary, err error) 
 		case stateSummary:
 			err = json.NewDecoder(tr).Decode(&h.Summary)
 		case stateGroups:
-			err = s.importJournal(tr)
+			err = s.importJournal(tr, stored)
 		}
 		if err != nil {
 			break
@@ -161,31 +161,7 @@ func (s *Store) importEntries(r io.Reader, h *exportHeader) error {
 	return s.mergeEntries(pending)
 }
 
-// mergeEntries merges entries with the stored ones, and audits how many that has changed.
-func (s *Store) mergeEntries(entries []table.Entry) error {
-	changed := 0
-	for i, e := range entries {
-		stored, err := keystore.Stored(s, e.ID)
-		if err != nil {
-			return err
-		}
-		entries[i] = keystore.Merge(stored, e)
-		if keystore.IsNotable(entries[i], stored, e) {
-			changed++
-		}
-	}
-	if err := s.KeepEntries(entries); err != nil || changed == 0 {
-		return err
-	}
-	name, err := s.Name()
-	log := audit.New(audit.Config{Name: name, Logger: s.log, Store: s, Keep: time.Since(time.Unix(0, 0))})
-	log.Add(access.Who{}, audit.Record{
-		Action: audit.StateImport, Outcome: audit.Done, Via: audit.ViaMerge, After: fmt.Sprint("merged settings: ", changed),
-	})
-	return err
-}
-
-func (s *Store) importJournal(r io.Reader) error {
+func (s *Store) importJournal(r io.Reader, stored storedUsage) error {
 	f, err := os.CreateTemp("", "drossel-state-")
 	if err != nil {
 		return err
@@ -205,8 +181,11 @@ func (s *Store) importJournal(r io.Reader) error {
 		return err
 	}
 	_, _, err = readJournal(f.Name(), func(b node.Batch) error {
-		if batches, size = append(batches, b), size+len(b.Blob); size < 4<<20 {
-			return nil
+		merged, err := s.mergeUsage(stored, b)
+		batches = append(batches, merged...)
+		size += len(b.Blob)
+		if err != nil || size < 4<<20 {
+			return err
 		}
 		return flush()
 	})

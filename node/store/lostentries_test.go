@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -81,5 +82,49 @@ func TestStandaloneNodeRecoversItsBalances(t *testing.T) {
 			}
 			withStandaloneNode(t, dir, func(n *node.Node) { pay(n, "2000", 1, 2094-round) })
 		}
+	}
+}
+
+func TestBackupRestoresUsageThatDirectoryHasLost(t *testing.T) {
+	spend := func(n *node.Node, cost int64) policy.Decision {
+		d, _ := n.Check(t.Context(), policy.Request{Policy: "p", Key: "ann", Cost: cost})
+		return d
+	}
+	dir, snapshot := t.TempDir(), t.TempDir()
+	withStandaloneNode(t, dir, func(n *node.Node) {
+		if _, err := n.AddCredits(t.Context(), policy.TopUp{Policy: "p", Key: "ann", Amount: "100", ID: "1"}); err != nil {
+			t.Fatal(err)
+		}
+		spend(n, 10)
+	})
+	err := os.CopyFS(snapshot, os.DirFS(dir))
+	var backup bytes.Buffer
+	withStandaloneNode(t, dir, func(n *node.Node) {
+		spend(n, 20)
+		_, failed := Backup(t.Context(), n, &backup)
+		err = errors.Join(err, failed)
+	})
+	journals, _ := filepath.Glob(filepath.Join(dir, "*.journal"))
+	for _, name := range journals {
+		err = errors.Join(err, os.Remove(name))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	withStandaloneNode(t, dir, func(n *node.Node) {
+		if d := spend(n, 100); d.Allowed {
+			t.Errorf("spent credits are admitted again: %+v", d)
+		}
+	})
+	withStandaloneNode(t, snapshot, func(*node.Node) {}) // its usage is now dated after the backup
+	for _, dir := range []string{dir, snapshot} {
+		if _, err := Import(bytes.NewReader(backup.Bytes()), dir, nil); err != nil {
+			t.Fatal(err)
+		}
+		withStandaloneNode(t, dir, func(n *node.Node) {
+			if d := spend(n, 1); d.Remaining != 69 {
+				t.Errorf("got %+v, want 69 credits left", d)
+			}
+		})
 	}
 }

@@ -31,6 +31,8 @@ type Store struct {
 	entriesMu sync.Mutex  // guards index, and is held during transactions on entries
 	index     *entryIndex // nil until it is needed
 
+	journalNoted sync.Once
+
 	journalMu   sync.Mutex // guards the fields below
 	lastJournal uint64     // the highest journal number in use
 	journal     journal

@@ -18,6 +18,7 @@
 //	label.go       to which history a log or a batch belongs
 //	foreign.go     usage of another origin, such as a second cluster
 //	offer.go       how an owner learns of such usage
+//	backup.go      usage that only an imported backup has
 //	notes.go       operations since a takeover that a merge must not repeat or undo
 //	rejoin.go      the usage of the side that yields after a network partition
 //	incomplete.go  limits that fail closed admit nothing while the state of a partition is missing

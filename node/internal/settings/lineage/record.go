@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/bucket/wire"
@@ -46,6 +47,9 @@ func Recorded(e table.Entry) table.Entry {
 	}
 	return e
 }
+
+// Erased returns when the key of an entry was last erased, or the start of 1970.
+func Erased(e table.Entry) time.Time { return time.UnixMicro(int64(recordOf(e).erased)) }
 
 // implied returns the record of an entry that stores none.
 func implied(number uint64, text string) record {

@@ -1,0 +1,47 @@
+package merge
+
+import (
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/table"
+)
+
+// Raise returns the batches to append to a disk, so that no key has less usage than in an imported batch of a
+// backup. A disk that was rolled back and has run since has later dates than the backup, but lacks its usage.
+// stored has the disk's batches of that partition. Keys that isErased reports are left alone.
+func Raise(stored []table.Batch, backup table.Batch, isErased func(bucket.ID) bool) ([]table.Batch, error) {
+	disk := CombineDisks(map[string][]table.Batch{"": stored})
+	s := disk.state()
+	switch {
+	case !s.AsOf.After(backup.Wall): // the backup wins anyway
+		return nil, nil
+	case s.provisional != 0, !s.family().meets(decodeLabel(labelOf(backup.Blob)).family()): // a fork merges it
+		return nil, nil
+	}
+	t, err := table.New(1, table.MinBytesPerPartition, table.NewLimits(1<<20), table.Lending{})
+	if err != nil {
+		return nil, err
+	}
+	wall := s.AsOf.Add(time.Millisecond) // any later, and it could hide what other disks have
+	now := bucket.Instant(wall.UnixNano())
+	more, err := t.Diff(table.Divergence{Before: s.batches, After: []table.Batch{backup}}, now, wall)
+	for i := range more {
+		more[i].Keys = slices.DeleteFunc(more[i].Keys, func(k table.KeyCorrection) bool {
+			for j := range k.Costs {
+				k.Costs[j] = max(k.Costs[j], 0)
+			}
+			return k.Cells != nil || slices.Max(k.Costs) == 0 || isErased(k.ID)
+		})
+	}
+	if !slices.ContainsFunc(more, func(c table.Correction) bool { return len(c.Keys) > 0 }) {
+		return nil, err
+	}
+	raised, err := t.Amend(s.batches, more, now, wall)
+	for i := range raised {
+		raised[i].Partition = backup.Partition
+		raised[i].Blob = append(s.encode(), raised[i].Blob...)
+	}
+	return raised, err
+}
