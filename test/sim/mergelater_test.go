@@ -264,3 +264,29 @@ func TestMergeCounters(t *testing.T) {
 		}
 	})
 }
+
+// A node replays its last settlements to a new owner. Their former owner has them too, on the other side.
+func TestSettlementsBeforeLongPartitionCountOnce(t *testing.T) {
+	for _, disks := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newQuotas(t, 3, disks)
+			tokens := map[string]int64{"tokens": 10}
+			for i := range quotaKeys {
+				req := policy.Request{Policy: "llm", Key: fmt.Sprint("k", i), Costs: tokens}
+				r, err := l.get("n4").Reserve(t.Context(), policy.ReserveRequest{Request: req, Begin: true})
+				if err == nil {
+					_, err = l.get("n4").Settle(t.Context(), r.ID, tokens)
+				}
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			time.Sleep(time.Second)
+			heal := l.cut("n4", "n5")
+			time.Sleep(quotaHeal + 10*time.Second)
+			heal()
+			time.Sleep(10 * time.Second)
+			l.wantUsed("n2", "llm", 10)
+		})
+	}
+}

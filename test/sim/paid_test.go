@@ -299,3 +299,33 @@ func TestStallDoesNotDenyLastCredits(t *testing.T) {
 		f.loading.Wait()
 	})
 }
+
+// The cost fits the limit but no local share, and the owner admits it after the deadline.
+func TestCheckThatShareDeniesIsNotCharged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newPaidFleet(t, 1, 100*ms)
+		f.stop.Store(true)
+		f.loading.Wait()
+		f.slow.Store(int64(80 * ms))
+		time.AfterFunc(200*ms, func() { f.slow.Store(0) })
+		var denied atomic.Int64
+		for i := range 20 {
+			f.loading.Go(func() {
+				req := policy.Request{Policy: "quota", Key: fmt.Sprint("large", i), Cost: 900_000, ID: "first"}
+				if d, _ := f.get(name(0)).Check(t.Context(), req); d.Allowed {
+					return
+				}
+				denied.Add(1)
+				time.Sleep(2 * time.Second)
+				req.ID = "second"
+				if d, err := f.get(name(0)).Check(t.Context(), req); err != nil || !d.Allowed {
+					t.Errorf("%s: %+v, %v", req.Key, d, err)
+				}
+			})
+		}
+		f.loading.Wait()
+		if denied.Load() == 0 {
+			t.Error("no share has denied a check")
+		}
+	})
+}
