@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -180,7 +181,11 @@ func (w *Watch) poll(ctx context.Context) {
 	}
 	if view != w.view {
 		w.view = view
+		former := w.owners
 		w.owners = ownersOf(view)
+		for node, o := range w.owners { // most views move no partition
+			o.quiet = former[node] != nil && former[node].quiet && slices.Equal(former[node].parts, o.parts)
+		}
 	}
 	var polls sync.WaitGroup
 	for node, o := range w.owners {
