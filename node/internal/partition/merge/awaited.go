@@ -176,6 +176,12 @@ func (r *round) takeState(disks DiskState) {
 		r.adopt(s)
 		return
 	}
+	// A replica writes with a delay. Its disk would undo the last settlements of the owner.
+	if anchor.hasFinalBase() && r.family().meets(s.family()) && !s.latest.After(anchor.Known.AsOf) &&
+		s.AsOf.Sub(anchor.Known.AsOf) <= diskLag {
+		r.adopt(s)
+		return
+	}
 	// After a further takeover, s may descend from this very state, and have its provisional usage already.
 	if anchor != r.forks[len(r.forks)-1] && s.AsOf.After(anchor.Began) {
 		anchor.amended = r.table.SnapshotDurable(r.part, r.now, time.Now())
@@ -185,6 +191,9 @@ func (r *round) takeState(disks DiskState) {
 	s.Line = anchor.Known.Line
 	r.rebase(anchor, s)
 }
+
+// hasFinalBase reports whether the base is the last state in the memory of an owner.
+func (f *fork) hasFinalBase() bool { return !f.FromDisk && f.Known.Seq == finalSeq }
 
 // rebase is replace for a state with any label.
 func (r *round) rebase(f *fork, s state) {
