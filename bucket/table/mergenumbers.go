@@ -33,14 +33,14 @@ func (bs *bookings) includes(number uint64) bool {
 	return bs != nil && (bs.done[number] != 0 || bs.done[mergedMark(number)] != 0)
 }
 
-// mergedNumbers returns the operations that are in after but not in before, except for repeats.
-// Either snapshot may be nil.
+// mergedNumbers returns the operations that are in after but not in before. Either snapshot may be nil.
+// A finished one counts even if it was repeated: a replay may have reserved it, and would refund its rest again.
 func mergedNumbers(before, after *bookings, repeats map[uint64]Repeat, now bucket.Instant) (all []MergedNumber) {
 	if after == nil {
 		return nil
 	}
 	add := func(number uint64, left time.Duration) {
-		if _, repeated := repeats[number]; left > 0 && !repeated && !before.includes(number) {
+		if left > 0 && !before.includes(number) {
 			all = append(all, MergedNumber{number, left})
 		}
 	}
@@ -48,7 +48,7 @@ func mergedNumbers(before, after *bookings, repeats map[uint64]Repeat, now bucke
 		add(number, time.Duration(int32(until-secondOf(now)))*time.Second)
 	}
 	for number, b := range after.open {
-		if b.isCheck && before.lookup(number) == nil {
+		if _, repeated := repeats[number]; b.isCheck && !repeated && before.lookup(number) == nil {
 			add(number, time.Duration(b.validUntil-now)+clockSlack)
 		}
 	}

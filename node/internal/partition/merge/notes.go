@@ -133,6 +133,10 @@ func (m *Merger) NoteRepeat(part int, g *table.Group, c *transport.Check) {
 	if !hasDurable(g) || c.Booking != nil && c.Booking.InFlight {
 		return
 	}
+	// Another attempt keeps the charge. A note of no costs would make the merge add it again.
+	if r := c.Booking; r != nil && r.Verb == booking.Drop && m.cfg.Owned.IsBooked(part, r.Number, m.cfg.Now()) {
+		return
+	}
 	n := note{kind: noteRepeat, number: c.Once, Repeat: table.Repeat{ID: c.ID, Limits: g.Limits()}}
 	sign, replayed := int64(-1), false
 	if r := c.Booking; r != nil {
