@@ -31,8 +31,8 @@ const (
 	soakDeadline = 200 * time.Millisecond
 	// soakHeal is longer than all faults but the long cut.
 	soakHeal = 10 * time.Second
-	// soakDisk is the size of each node's disk.
-	soakDisk = "8m"
+	// soakDisk is the size of each node's disk. With 8 MiB, disks fill up by themselves within ten minutes.
+	soakDisk = "128m"
 )
 
 // crop is a limit under load, and what is known of it: for the oracle, not for the daemons.
@@ -429,7 +429,7 @@ func (x *soak) set() {
 
 func (x *soak) fill() {
 	ballast := filepath.Join(x.dirs[x.any()], "ballast")
-	exec.Command("dd", "if=/dev/zero", "of="+ballast, "bs=4096").Run() // ends when there is no space left
+	exec.Command("dd", "if=/dev/zero", "of="+ballast, "bs=1M").Run() // ends when there is no space left
 	x.calm(x.between(500*time.Millisecond, 3*time.Second))
 	if err := os.Remove(ballast); err != nil {
 		x.t.Error(err)
