@@ -18,6 +18,7 @@ func TestSnapshotOfDiskBillsNothingTwice(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sink, dir, snapshot := new(receiver.Sink), t.TempDir(), t.TempDir()
 		m := open(t, meter.Config{Dir: dir, Sink: sink})
+		synctest.Wait() // the first round would start a new interval
 		record := func(subject string, amount int64) {
 			must(t, m.Record([]meter.Use{{Series: *of(subject), Amount: amount}}, true))
 		}
