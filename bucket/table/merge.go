@@ -287,6 +287,9 @@ func (s usageSums) omitReservations(before, after *bookings, repeats map[uint64]
 	}
 	if after != nil {
 		for number, b := range after.open {
+			if after.includes(number) { // a merge has added its settlement
+				continue
+			}
 			if _, repeated := repeats[number]; repeated || !b.isCheck { // a check is never settled
 				add(b, -1)
 				add(before.lookup(number), 1)
@@ -297,13 +300,15 @@ func (s usageSums) omitReservations(before, after *bookings, repeats map[uint64]
 		for number, b := range before.open {
 			_, repeated := repeats[number]
 			expired := b.autoRefunds() && b.expires <= now // the new owner has refunded it
-			if after.lookup(number) == nil && (repeated || expired) {
+			isGone := after.lookup(number) == nil
+			isSettled := (isGone || after.includes(number)) && !before.includes(number)
+			if isSettled && repeated || isGone && expired {
 				add(b, 1)
 			}
 		}
 	}
 	for number, r := range repeats {
-		if after.lookup(number) == nil && after.includes(number) && !before.includes(number) {
+		if after.includes(number) && !before.includes(number) {
 			s.add(r.ID, r.Limits, r.Costs, -1)
 		}
 	}
