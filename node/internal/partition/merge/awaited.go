@@ -176,9 +176,8 @@ func (r *round) takeState(disks DiskState) {
 		r.adopt(s)
 		return
 	}
-	// A replica writes with a delay. Its disk would undo the last settlements of the owner.
-	if anchor.hasFinalBase() && r.family().meets(s.family()) && !s.latest.After(anchor.Known.AsOf) &&
-		s.AsOf.Sub(anchor.Known.AsOf) <= diskLag {
+	// A late write would undo the owner's last settlements, and charge its open reservations again.
+	if r.family().meets(s.family()) && anchor.supersedes(s) {
 		r.adopt(s)
 		return
 	}
@@ -192,8 +191,15 @@ func (r *round) takeState(disks DiskState) {
 	r.rebase(anchor, s)
 }
 
-// hasFinalBase reports whether the base is the last state in the memory of an owner.
-func (f *fork) hasFinalBase() bool { return !f.FromDisk && f.Known.Seq == finalSeq }
+// supersedes reports whether the base is the last state in an owner's memory, and s only an earlier
+// state that was written later.
+func (f *fork) supersedes(s state) bool {
+	if f.FromDisk || f.Known.Seq != finalSeq || s.latest.After(f.Known.AsOf) {
+		return false
+	}
+	// The base from Marked is this node's own, and another owner may have continued. A paused node writes at any time.
+	return f.Known.Claim != f.Claim || s.AsOf.Sub(f.Known.AsOf) <= diskLag
+}
 
 // rebase is replace for a state with any label.
 func (r *round) rebase(f *fork, s state) {
