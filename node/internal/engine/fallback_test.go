@@ -71,7 +71,7 @@ func TestNoMemoryForAShare(t *testing.T) {
 func TestQuotaIsDeniedAtFullBacklog(t *testing.T) {
 	machine.Heavy(t)
 	e := startEngine(t, fallbackPolicies+"  plan: {key: [user], limits: [{rate: 50/s}, {name: month, quota: 100/month}]}")
-	e.cl.SetOwnership(struct{ cluster.Ownership }{}) // fixed members keep no debts
+	e.cl.SetOwnership(withQuorum{}) // fixed members keep no debts
 	fallBack := func(name string, user int) (d policy.Decision) {
 		k := locateKey(t, e, name, fmt.Sprint(user))
 		e.fallBack(&k, &d)
@@ -174,3 +174,8 @@ func TestSharesAreReleased(t *testing.T) {
 		t.Errorf("%d groups of shares are kept for a single node, whose share is the whole limit", got)
 	}
 }
+
+// withQuorum makes a cluster dynamic.
+type withQuorum struct{ cluster.Ownership }
+
+func (withQuorum) IsPart() bool { return false }
