@@ -38,6 +38,9 @@ func (m *Merger) makeProvisional(part int, h *history, f *fork) {
 		// Only the anchor may merge, or a state would be added twice.
 		m.applyMarks(part, f.clearMarks(f.Marked...))
 		f.Waiting = nil
+		if f.Lost != "" && !f.Known.isZero() && !f.Minority && !f.recovered {
+			f.Waiting = map[string]bool{f.Lost: false} // only its memory has what it had not replicated
+		}
 		h.provisional = newOrigin() // the former owner may continue on the other side of a network partition
 		return
 	}
