@@ -227,6 +227,23 @@ func TestLimitsWithoutAllowances(t *testing.T) {
 	})
 }
 
+func TestAllowancesSurviveLull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t, nil)
+		holders := s.mustWarm("plan", "ann")
+		s.idle.Store(true)
+		time.Sleep(30 * time.Second)
+		s.idle.Store(false)
+		time.Sleep(2 * time.Second)
+		for _, m := range holders {
+			if d := s.ask(m, "plan", "ann", policy.Request{}); d.DecidedBy != policy.Lease {
+				t.Errorf("%s has lost its allowance: %+v", m.name, d)
+			}
+		}
+		s.wantLeft(holders[0], "ann", shopQuota-warmed-2)
+	})
+}
+
 func TestIdleHoldersSendNothing(t *testing.T) {
 	calls := func(isBusy bool) (frames int64) {
 		synctest.Test(t, func(t *testing.T) {
@@ -320,7 +337,7 @@ func TestHolderOfAllowancesCrashes(t *testing.T) {
 	})
 }
 
-func TestAllowancesAreWrittenOffWithoutARecall(t *testing.T) {
+func TestWriteOffCountsFromLastReport(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t, func(c *node.Config) { c.Forget = time.Hour })
 		holders := s.mustWarm("plan", "ann")

@@ -119,9 +119,7 @@ func (l *ledger) addShare(part int, s *session, id bucket.ID, t Terms, nodes int
 	}
 	p.shares = append(p.shares, share{session: s})
 	s.shares++
-	if l.shares.Add(1) == 1 {
-		l.wake.Send()
-	}
+	l.shares.Add(1)
 	return true
 }
 

@@ -156,7 +156,8 @@ func (g *Grantor) run(ctx context.Context) {
 			if wait <= superviseInterval {
 				continue
 			}
-			wait = superviseInterval
+			// A check may be waiting for a holder that is long dead. The bound limits how often this runs.
+			wait = min(g.supervise(), superviseInterval)
 		case <-next.C:
 			wait = g.supervise()
 		}

@@ -27,7 +27,7 @@ type ledger struct {
 	shares   atomic.Int64
 	epochs   atomic.Uint64
 	draining atomic.Bool
-	wake     clock.Wake // a recall has begun, or the first allowance was granted
+	wake     clock.Wake // a recall has begun
 
 	// Timeouts counts the operations that could not wait for the end of a recall, and Denials those of
 	// them that were denied only because of promised tokens.

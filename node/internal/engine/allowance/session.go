@@ -47,9 +47,6 @@ func (l *ledger) supervise() (next time.Duration) {
 	sessions := maps.Clone(l.sessions)
 	l.mu.Unlock()
 	next = unusedFor
-	if l.shares.Load() > 0 { // further grants wake nobody
-		next = writeOffAfter
-	}
 	for process, s := range sessions {
 		next = min(next, l.superviseOne(process, s))
 	}
@@ -64,22 +61,24 @@ func (l *ledger) superviseOne(process string, s *session) (next time.Duration) {
 	silence := now - max(s.lastReport, s.owedSince)
 	untilWriteOff := s.lastReport + writeOffAfter - now
 	owed := firstKeys(s.owed, 1)
+	isRepeatDue := now-s.owedSince >= superviseInterval
 	isForgotten := now-s.lastContact > forgetAfter
 	if isForgotten {
 		delete(l.sessions, process)
 	}
 	l.mu.Unlock()
 
-	if isForgotten || (s.shares > 0 && untilWriteOff <= 0) {
+	// Without a recall, silence may be a lull in traffic, after which the allowances are needed again.
+	if isForgotten || (len(owed) > 0 && untilWriteOff <= 0) {
 		l.writeOff(s)
-	}
-	if s.shares == 0 {
 		return unusedFor
 	}
 	if len(owed) == 0 {
-		return untilWriteOff
+		return unusedFor
 	}
-	l.notify(s.node, owed[0])
+	if isRepeatDue {
+		l.notify(s.node, owed[0])
+	}
 	if silence > overdueAfter && !s.overdue.Swap(true) {
 		l.stopWaitingFor(s)
 	}
