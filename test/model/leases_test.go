@@ -66,7 +66,7 @@ func (r *runner) limitsAreChanging(demands []demand) bool {
 	return changing
 }
 
-// earlyDenialLevel is the bound U in cmd/drossel/docs/concepts/guarantees.md#early-denials:
+// earlyDenialLevel is the bound U in bucket/lease/DESIGN.md#the-cost-early-denials:
 // the most that a limit may have left when a check is denied.
 func earlyDenialLevel(l Limit, cost int64) int64 {
 	burst := l.capacity()
