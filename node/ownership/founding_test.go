@@ -184,7 +184,7 @@ func TestFoundingAfterTotalLoss(t *testing.T) {
 // TestJoinWhileLastMemberLeaves: who comes as the last member leaves has a cluster, or has a list of nobody but that one. It is mended then
 // like any list without a majority.
 func TestJoinWhileLastMemberLeaves(t *testing.T) {
-	alone, runs := 0, 4*max(someRuns(t), 3)
+	alone, orphaned, runs := 0, 0, 40*max(someRuns(t), 3)
 	for seed := range uint64(runs) {
 		w := nursery(seed)
 		w.alone[name(0)] = true
@@ -196,6 +196,7 @@ func TestJoinWhileLastMemberLeaves(t *testing.T) {
 		h := w.hosts[name(1)]
 		switch members := h.m.list.members; {
 		case len(members) == 1 && members[0] == name(0):
+			orphaned++
 			h.m.ForgetMember(h.time(), name(0))
 			h.flush()
 		case len(members) == 0: // it came too late
@@ -206,8 +207,8 @@ func TestJoinWhileLastMemberLeaves(t *testing.T) {
 		w.eventually(t, 10*sec)
 		w.sound(t)
 	}
-	if alone == 0 || alone == runs {
-		t.Errorf("%d of the runs are about nothing", alone)
+	if alone == 0 || orphaned == 0 {
+		t.Errorf("of %d runs, %d came too late and %d knew only the member that left; want some of each", runs, alone, orphaned)
 	}
 }
 
