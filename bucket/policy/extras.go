@@ -30,8 +30,8 @@ const (
 
 var mediaKinds = mediaGrammar.fields
 
-// premiumTiers are the service tiers that cost more than the base prices.
-var premiumTiers = []string{"priority", "fast", "ultrafast"}
+// premiumTiers are the service tiers that cost more than the base prices. "us" is Anthropic's inference_geo.
+var premiumTiers = []string{"priority", "fast", "ultrafast", "us"}
 
 func (e *Extras) validate() error {
 	if e == nil {

@@ -1,7 +1,6 @@
 package llm
 
 import (
-	"bytes"
 	"strconv"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -24,7 +23,6 @@ const (
 	reasoningPart                  // reasoning, as part of output
 	total                          // of input and output
 	breakdown                      // a part of other counts that has no price of its own
-	unknown                        // the largest token count with an unknown name
 
 	// Media are parts of the counts above. Each has three: its input, the cached part of that, and its output.
 	imageInput
@@ -94,13 +92,6 @@ var countNames = map[string]count{
 	"total_tokens":    total,
 	"totalTokens":     total,
 	"totalTokenCount": total,
-}
-
-// isUnknownCount reports whether a name within a usage object looks like a count of tokens that the
-// other counts may not include.
-func isUnknownCount(name []byte) bool {
-	return bytes.Contains(name, []byte("oken")) && !bytes.Contains(name, []byte("etails")) &&
-		!bytes.Contains(name, []byte("_by_modality")) && !bytes.Contains(name, []byte("_per_"))
 }
 
 // parseCount parses a token count. It returns false for null and for values outside the range of

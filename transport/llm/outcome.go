@@ -47,6 +47,7 @@ func (c *call) outcomeLocked(broken bool) outcome {
 	if complete && !u.Counted {
 		c.meter.counters.noUsage.Add(1)
 	}
+	u.Partial = resp.hasGaps(&u) // unknown fields mark the charge, but do not change it
 	if rest := resp.unattributed(&u); rest > 0 && !c.parsed.generates() { // without output, the whole total is input
 		u.Input, u.Partial = u.Input+rest, false
 	}
@@ -62,14 +63,19 @@ func (c *call) outcomeLocked(broken bool) outcome {
 	hasOutput := u.Output > 0 ||
 		u.textBytes == 0 && (resp.hasOutput || resp.sum[total] > 0 || u.Form == Gemini) || !c.parsed.generates()
 	if complete && u.Input > 0 && hasOutput && !u.Partial {
-		// The reported usage is exact.
+		// The reported tokens are exact.
 		if !resp.hasServerInput {
 			c.meter.ratios.learn(c.parsed.model, &c.parsed.prompt, u.Input)
 		}
 		if c.parsed.generates() {
 			c.meter.cacheShares.learn(c.tenant, &u)
 		}
-		return c.charge(u, false)
+		field := resp.uncharged(&u)
+		if field != "" && c.opt.Logger != nil && !c.meter.warnedOfUsage.Swap(true) {
+			c.opt.Logger.Warn("the provider reports usage that cannot be priced, so such calls are marked as estimates; "+
+				"compare them with the provider's bill", "field", field)
+		}
+		return c.charge(u, field != "")
 	}
 	hasInput := u.Input > 0
 	u = c.estimated(u, complete)

@@ -16,7 +16,7 @@ const defaultImageModel = "gpt-image-1"
 type requestedExtras struct {
 	media, tools   map[string]int64 // each entry is 1
 	models         []string         // of fallbacks and tools
-	tier           string
+	tier, region   string
 	contextSize    string // of web searches
 	alwaysSearches bool   // as OpenAI's search models do, without reporting it
 }
@@ -45,9 +45,12 @@ func (e *requestedExtras) readField(a api, key string, value func() gjson.Result
 		e.readModalities(config.Get("responseModalities"))
 		e.readModalities(config.Get("response_modalities"))
 	case "service_tier", "serviceTier":
-		e.tier = cmp.Or(e.tier, serviceTier(value().Str))
-	case "speed":
-		if value().Str == "fast" {
+		tier := value()
+		e.tier = cmp.Or(e.tier, serviceTier(cmp.Or(tier.Str, tier.Get("type").Str))) // Bedrock has an object
+	case "inference_geo":
+		e.region = value().Str
+	case "speed", "performanceConfig":
+		if speed := value(); isFastMode(cmp.Or(speed.Str, speed.Get("latency").Str)) {
 			e.tier = "fast"
 		}
 	}
@@ -130,5 +133,6 @@ func (e *requestedExtras) addImplied(pr *parsedRequest) {
 }
 
 func (e *requestedExtras) served() policy.Served {
-	return policy.Served{ServiceTier: e.tier, Extras: newExtras(e.media, e.tools)}
+	tier, _ := pricedTier(e.tier, e.region)
+	return policy.Served{ServiceTier: tier, Extras: newExtras(e.media, e.tools)}
 }

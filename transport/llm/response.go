@@ -25,6 +25,8 @@ const (
 	modelName
 	tierName
 	speedName
+	regionName
+	cacheEntry
 	audioSeconds
 	modalityEntry // its count is the offset among the counts of a medium
 
@@ -49,6 +51,11 @@ var responseFields = func() map[string]field {
 		"usage.seconds": {role: audioSeconds}, "duration": {role: audioSeconds},
 		"usageMetadata.serviceTier": {role: tierName}, "usageMetadata.trafficType": {role: tierName},
 		"serviceTier.type":       {role: tierName}, // Bedrock
+		"performanceConfig.latency": {role: speedName},
+		"usage.cacheDetails": {role: cacheEntry},
+		"usage.cacheDetails.ttl": {role: cacheEntry},
+		"usage.cacheDetails.inputTokens": {role: cacheEntry},
+
 		"modelVersion":           {role: modelName},
 		"content_block.to.model": {role: modelName}, // Anthropic's fallback, in the middle of a stream
 	}
@@ -64,6 +71,7 @@ var responseFields = func() map[string]field {
 	}
 	for _, u := range []string{"usage.", "message.usage."} { // Anthropic
 		all[u+"service_tier"], all[u+"speed"] = field{role: tierName}, field{role: speedName}
+		all[u+"inference_geo"] = field{role: regionName}
 		all[u+"iterations"], all[u+"iterations.type"] = field{role: iterationObject}, field{role: iterationType}
 		for name, c := range countNames {
 			all[u+"iterations."+name] = field{iterationCount, c}
@@ -111,7 +119,8 @@ type responseState struct {
 	hasServerInput bool        // the provider added input of its own
 	seconds        int64       // of transcribed audio
 	model, tier    cachedString
-	isFast         bool // Anthropic's fast mode
+	region cachedString
+	isFast         bool // see isFastMode
 	ended          bool
 	failed         bool
 	continues      bool  // the current object has "done": false (Ollama) or "stop": false (llama.cpp)
@@ -123,6 +132,8 @@ type responseState struct {
 	completions     *counts // llama.cpp: the sum of the finished completions, or nil
 
 	modality   modality
+	cacheDetail cacheDetail
+	unknown unknownUsage
 	tools      toolUses
 	hasTimings bool // the server is llama.cpp
 
@@ -148,12 +159,24 @@ func (s *responseState) usage() Usage {
 	u := Usage{Form: s.form, Ended: s.ended, Failed: s.failed, textBytes: s.textBytes, chunks: s.chunks}
 	u.Counted = s.hasSum || s.hasZeros && s.ended // zeros in an unfinished stream are placeholders
 	s.sum.fill(&u)
-	u.Partial = s.isPartial || s.unattributed(&u) > 0 || s.sum[unknown] > 0 && s.sum[total] == 0
 	u.Model, u.ServiceTier = s.model.text, serviceTier(s.tier.text)
 	if s.isFast {
 		u.ServiceTier = "fast"
 	}
+	u.region = s.region.text
+	u.Partial = s.hasGaps(&u) || s.uncharged(&u) != ""
 	return u
+}
+
+// hasGaps reports whether input or output is missing from u, and must be estimated.
+func (s *responseState) hasGaps(u *Usage) bool { return s.isPartial || s.unattributed(u) > 0 }
+
+// uncharged returns the name of a field of the usage that may cost more than u is charged, or "".
+func (s *responseState) uncharged(u *Usage) string {
+	if _, exact := pricedTier(u.ServiceTier, u.region); !exact {
+		return "inference_geo"
+	}
+	return s.unknown.uncounted(u, s.sum[total])
 }
 
 // unattributed returns the part of the reported total that is neither input nor output.
@@ -230,11 +253,8 @@ func (s *responseState) onToken(tok tokenKind, path, value []byte) {
 	case len(path) == 0:
 		s.onTopLevel(tok, value)
 	case s.usagePathLen > 0:
-		if tok == tokLiteral && len(path) > s.usagePathLen && isUnknownCount(path[s.usagePathLen:]) {
-			n, _ := parseCount(value)
-			s.cur[unknown] = max(s.cur[unknown], n)
-		} else if tok == tokLiteral && len(path) > s.usagePathLen {
-			s.tools.onUsage(path[s.usagePathLen:], value)
+		if tok == tokLiteral && len(path) > s.usagePathLen {
+			s.onOtherUsage(path[s.usagePathLen+1:], value)
 		}
 	case tok == tokString:
 		s.onString(path, value)
@@ -250,6 +270,17 @@ func (s *responseState) onToken(tok tokenKind, path, value []byte) {
 	}
 }
 
+// onOtherUsage handles a literal in a usage object whose path is not in responseFields.
+func (s *responseState) onOtherUsage(path, value []byte) {
+	var n int64
+	if value[0] <= '9' { // not null, true or false
+		n, _ = parseCount(value)
+	}
+	if !s.tools.onUsage(path, n) && n > 0 {
+		s.unknown.add(string(path), n)
+	}
+}
+
 // onField handles a token at one of the paths in responseFields.
 func (s *responseState) onField(f field, tok tokenKind, path, value []byte) {
 	switch {
@@ -257,6 +288,8 @@ func (s *responseState) onField(f field, tok tokenKind, path, value []byte) {
 		s.tools.onField(f.role, tok, path, value)
 	case f.role == modalityEntry:
 		s.modality.onToken(tok, value, f.count, &s.cur)
+	case f.role == cacheEntry:
+		s.cacheDetail.onToken(tok, value, &s.cur, &s.unknown)
 	case f.role == usageObject && tok == tokObjectStart:
 		s.usagePathLen = len(path)
 	case f.role == usageObject && tok == tokObjectEnd:
@@ -272,7 +305,9 @@ func (s *responseState) onField(f field, tok tokenKind, path, value []byte) {
 	case tok == tokString && f.role == tierName:
 		s.tier.set(value)
 	case tok == tokString && f.role == speedName:
-		s.isFast = string(value) == "fast"
+		s.isFast = isFastMode(string(value))
+	case tok == tokString && f.role == regionName:
+		s.region.set(value)
 	case tok == tokLiteral && value[0] != 'n':
 		if n, ok := parseCount(value); ok {
 			s.onNumber(f, n)
@@ -369,7 +404,8 @@ func (s *responseState) onString(path, value []byte) {
 		s.failed = s.failed || string(value) == "error" // Mistral
 	case "type", "event_type":
 		s.onType(value)
-	case "status":
+	case "status", "response.status", "interaction.status":
+		s.failed = s.failed || string(value) == "failed"
 		s.isPartial = s.isPartial || !s.isStream && (string(value) == "queued" || string(value) == "in_progress")
 	case "error", "response.error":
 		s.failed = s.failed || len(value) > 0

@@ -75,6 +75,9 @@ func (s *sample) check(t *testing.T, file string) {
 			}
 			continue
 		}
+		if u.Partial {
+			t.Errorf("in pieces of %d: the usage is understood only in part", size)
+		}
 		w := s.Want
 		got := []any{string(u.Form), state, u.Input, u.CachedInput, u.CacheWrite, u.Output, u.Reasoning}
 		for i, want := range []any{s.Form, w.State, w.Input, w.CachedInput, w.CacheWrite, w.Output, w.Reasoning} {

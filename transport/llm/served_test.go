@@ -26,7 +26,7 @@ prices:
     cached: 1
     cache: {read: 0.3, write: 3.75, write_1h: 6}
     above: {200k: {input_tokens: 6}}
-    service_tiers: {flex: {input_tokens: 1.5}}
+    service_tiers: {flex: {input_tokens: 1.5}, us: {input_tokens: 3.3}, fast: {input_tokens: 18}}
   small: {input_tokens: 1, output_tokens: 2}
 policies: {chat: {key: [route], limits: {price: 2000/month}, usage: {units: [price]}}}
 `
@@ -45,6 +45,11 @@ func TestPricedAsServed(t *testing.T) {
 		{messages, "", `{"type": "message", "usage": {"input_tokens": 0, "cache_creation_input_tokens": 100000, "output_tokens": 0}}`, "0.375"},
 		{messages, "", `{"type": "message", "usage": {"input_tokens": 1000, "cache_read_input_tokens": 10000, "output_tokens": 100, ` +
 			`"cache_creation_input_tokens": 2000, "cache_creation": {"ephemeral_1h_input_tokens": 2000}}}`, "0.0195"},
+		{messages, "", `{"usage": {"input_tokens": 1000, "output_tokens": 0, "service_tier": "standard", "inference_geo": "us"}}`, "0.0033"},
+		{messages, "", `{"usage": {"input_tokens": 1000, "output_tokens": 0, "speed": "fast", "inference_geo": "us"}}`, "0.018"},
+		{"/model/large/converse", "", `{"usage": {"inputTokens": 1000, "outputTokens": 0}, "performanceConfig": {"latency": "optimized"}}`, "0.018"},
+		{"/model/large/converse", "", `{"usage": {"inputTokens": 0, "outputTokens": 0, "cacheWriteInputTokens": 3000, ` +
+			`"cacheDetails": [{"inputTokens": 1000, "ttl": "1h"}, {"ttl": "5m", "inputTokens": 2000}]}}`, "0.0135"},
 		{chat, "", openAI(`"model": "small"`, 1000, 0), "0.001"},
 		{chat, "", openAI(`"model": "large-2026-01-15", "service_tier": "flex"`, 1000, 0), "0.0015"},
 		{chat, "", openAI(`"model": "large"`, 300_000, 200_000), "0.66"},

@@ -126,7 +126,8 @@ func (c *call) settleFailed(err error) {
 func (o *Options) served(u Usage, used map[string]int64) policy.Served {
 	var s policy.Served
 	if max(len(u.Model), len(u.ServiceTier)) <= policy.MaxServedBytes {
-		s.Model, s.ServiceTier = u.Model, u.ServiceTier
+		s.Model = u.Model
+		s.ServiceTier, _ = pricedTier(u.ServiceTier, u.region)
 	}
 	input, ok := used[policy.InputTokens]
 	if !ok || o.inputUnit() != policy.InputTokens {

@@ -153,12 +153,21 @@ func (t *toolUses) onCount(tok tokenKind, value []byte) {
 	}
 }
 
-// onUsage reads a number at a path within a usage object, where Anthropic counts its tools.
-func (t *toolUses) onUsage(path, value []byte) {
-	if name, ok := bytes.CutPrefix(path, []byte(".server_tool_use.")); ok {
-		n, _ := parseCount(value)
-		t.report(toolName(bytes.TrimSuffix(name, []byte("_requests"))), n)
+// onUsage reads a number at a path within a usage object, and reports whether it counts the uses of a tool.
+func (t *toolUses) onUsage(path []byte, n int64) bool {
+	if bytes.Contains(path, []byte("oken")) {
+		return false
 	}
+	if name, ok := bytes.CutPrefix(path, []byte("server_tool_use.")); ok { // Anthropic
+		t.report(toolName(bytes.TrimSuffix(name, []byte("_requests"))), n)
+		return true
+	}
+	name, ok := bytes.CutPrefix(path, []byte("server_side_tool_usage_details.")) // xAI
+	if name, isCalls := bytes.CutSuffix(name, []byte("_calls")); ok && isCalls {
+		t.report(toolName(name), n)
+		return true
+	}
+	return false
 }
 
 // report records a count of the provider, which covers all uses so far.

@@ -27,7 +27,7 @@ type Usage struct {
 	Input, Output int64
 	// CachedInput was read from the provider's cache, and CacheWrite written to it. Both are parts of Input.
 	CachedInput, CacheWrite int64
-	// CacheWrite1h is the part of CacheWrite that Anthropic keeps for an hour. It keeps the rest for 5 minutes.
+	// CacheWrite1h is the part of CacheWrite that is kept for an hour. The rest is kept for 5 minutes.
 	CacheWrite1h int64
 	// Reasoning is the part of Output that the model spent on reasoning.
 	Reasoning int64
@@ -48,9 +48,10 @@ type Usage struct {
 	Model string
 	// ServiceTier is the tier that served the call, such as "standard", "flex" or "priority"; "" if the
 	// response names none. OpenAI's "default" and Vertex AI's "ON_DEMAND" are "standard", and Anthropic's
-	// fast mode is "fast".
+	// fast mode and Bedrock's optimized latency are "fast".
 	ServiceTier string
 
+	region string // Anthropic's inference_geo
 	textBytes int64 // bytes of generated text seen so far
 	chunks    int64 // number of strings that the text came in
 }

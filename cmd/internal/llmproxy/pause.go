@@ -31,6 +31,9 @@ type pausableCall struct {
 // pausableCallOf leaves out the calls for which providers have separate limits: those that count tokens,
 // or ask for a service tier, a medium, a hosted tool or a second model.
 func pausableCallOf(in llm.Intent) pausableCall {
+	if in.Expected.ServiceTier == "us" { // a region, which only has the prices of a tier
+		in.Expected.ServiceTier = ""
+	}
 	if !in.UsesTokens || len(in.Models) != 1 || in.Expected != (policy.Served{}) {
 		return pausableCall{}
 	}

@@ -42,6 +42,7 @@ var (
 func convert(e entry) (m *model, skip string) {
 	e = flattened(e)
 	m = new(model)
+	factors, hasOnlyTiers := tierFactors(e)
 	for _, field := range slices.Sorted(maps.Keys(e)) {
 		match := tokenPrice.FindStringSubmatch(field)
 		if e[field] == nil || match == nil && !aboutMoney.MatchString(field) {
@@ -56,7 +57,7 @@ func convert(e entry) (m *model, skip string) {
 		case field == "input_cost_per_request" && ok && price > 0:
 			m.card.Units = with(m.card.Units, policy.Requests, price)
 		case setFee(&m.card, e, field):
-		case field == modifiers && hasOnlyFastMode(e):
+		case field == modifiers && hasOnlyTiers:
 		case !isFree(e[field]) && !repeats(e, field):
 			m.ignored = append(m.ignored, field)
 		}
@@ -84,7 +85,7 @@ func convert(e entry) (m *model, skip string) {
 	if hasPriority && !hasFast && (providerOf(e) == "openai" || providerOf(e) == "azure") {
 		m.card.ServiceTiers["fast"] = priority
 	}
-	addFastMode(&m.card, e)
+	addScaledTiers(&m.card, factors)
 	return m, ""
 }
 

@@ -62,23 +62,23 @@ func searchUnit(e entry) string {
 // modifiers is the field with the factors by which Anthropic's options multiply all prices of tokens.
 const modifiers = "provider_specific_entry"
 
-func fastFactor(e entry) (factor float64, ok bool) {
+// tierFactors returns the modifiers that are service tiers, and reports whether there are no others.
+func tierFactors(e entry) (factors map[string]float64, complete bool) {
 	all, _ := e[modifiers].(map[string]any)
-	factor, ok = number(all["fast"])
-	return factor, ok && factor > 0
+	for _, tier := range []string{"fast", "us"} {
+		if factor, ok := number(all[tier]); ok && factor > 0 {
+			factors = with(factors, tier, factor)
+		}
+	}
+	return factors, len(all) > 0 && len(factors) == len(all)
 }
 
-func hasOnlyFastMode(e entry) bool {
-	all, _ := e[modifiers].(map[string]any)
-	_, ok := fastFactor(e)
-	return ok && len(all) == 1
-}
-
-// addFastMode adds Anthropic's fast mode as a service tier.
-func addFastMode(c *policy.PriceCard, e entry) {
-	_, listed := c.ServiceTiers["fast"]
-	if factor, ok := fastFactor(e); ok && !listed {
-		c.ServiceTiers = with(c.ServiceTiers, "fast", scaled(*c, factor))
+// addScaledTiers adds a service tier for each factor, unless c lists it.
+func addScaledTiers(c *policy.PriceCard, factors map[string]float64) {
+	for tier, factor := range factors {
+		if _, listed := c.ServiceTiers[tier]; !listed {
+			c.ServiceTiers = with(c.ServiceTiers, tier, scaled(*c, factor))
+		}
 	}
 }
 
