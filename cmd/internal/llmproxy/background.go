@@ -48,6 +48,7 @@ type backgroundCall struct {
 	Served policy.Served
 
 	isExact bool
+	hasFailed bool
 	file    string
 }
 
@@ -205,11 +206,29 @@ func (f *follower) poll(c *backgroundCall) (ended bool, err error) {
 	var reader llm.Reader
 	defer reader.Close()
 	_, _ = reader.Write(result) // it never fails
-	if u := reader.Usage(); u.Input > 0 || (u.Failed && u.Counted) {
+	u := reader.Usage()
+	c.hasFailed = u.Failed
+	switch {
+	case u.Failed && u.Output == 0 && !hasOutput(result): // free, like any call that fails before the first token
+		c.Used, c.Served = new(llm.Reader).Settlement(slices.Collect(maps.Keys(c.Used)))
+		c.isExact = true
+	case u.Input > 0:
 		c.Used, c.Served = reader.Settlement(slices.Collect(maps.Keys(c.Used)))
 		c.isExact = !u.Partial
 	}
 	return true, nil
+}
+
+// hasOutput reports whether the result of a call has generated text, or a call of a client's tool.
+func hasOutput(result []byte) bool {
+	for _, list := range gjson.GetManyBytes(result, "output", "outputs", `steps.#(type!="user_input")#`) {
+		for _, item := range list.Array() {
+			if item.Get("content.0.text").Str != "" || item.Get("text").Str != "" || item.Get("arguments").String() != "" {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 func (f *follower) fetch(ctx context.Context, c *backgroundCall) ([]byte, error) {
@@ -244,6 +263,9 @@ func (f *follower) settle(c *backgroundCall) bool {
 	defer cancel()
 	if !c.isExact {
 		ctx = policy.AsEstimate(ctx)
+	}
+	if c.hasFailed {
+		ctx = policy.WithFailure(ctx)
 	}
 	_, err := f.cfg.Limiter.Settle(ctx, c.Reservation, c.Used)
 	if err != nil {

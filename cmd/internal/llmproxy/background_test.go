@@ -1,0 +1,80 @@
+package llmproxy
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"path"
+	"strconv"
+	"sync"
+	"testing"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/llm"
+)
+
+type settlement struct{ isFree, isEstimate, hasFailed bool }
+
+// A settlementSpy records how the calls of each model are settled.
+type settlementSpy struct {
+	llm.Limiter
+	models, settled sync.Map
+}
+
+func (s *settlementSpy) Reserve(ctx context.Context, req policy.ReserveRequest) (policy.Reservation, error) {
+	r, err := s.Limiter.Reserve(ctx, req)
+	s.models.Store(r.ID, req.Attributes["model"])
+	return r, err
+}
+
+func (s *settlementSpy) Begin(ctx context.Context, id string) (policy.Reservation, error) {
+	r, err := s.Limiter.Begin(ctx, id)
+	r.ID = id
+	return r, err
+}
+
+func (s *settlementSpy) Settle(ctx context.Context, id string, used map[string]int64) (policy.Settlement, error) {
+	model, _ := s.models.Load(id)
+	isFree := len(used) > 0 && isZero(used) && policy.ServedOf(ctx).Extras == nil
+	s.settled.Store(model, settlement{isFree, policy.IsEstimate(ctx), policy.HasFailure(ctx)})
+	return s.Limiter.Settle(ctx, id, used)
+}
+
+func TestEndsOfBackgroundCalls(t *testing.T) {
+	t.Parallel()
+	free := settlement{isFree: true, hasFailed: true}
+	cases := []struct {
+		result string
+		want   settlement
+	}{
+		{`"failed","error":{"code":"insufficient_quota"},"output":[],"usage":null`, free},
+		{`"failed","output":[{"type":"web_search_call"}],"usage":{"input_tokens":9,"output_tokens":0}`, free},
+		{`"failed","steps":[{"type":"user_input","content":[{"text":"hello"}]}]`, free},
+		{`"failed","steps":[{"type":"model_output","content":[{"text":"half"}]}]`, settlement{isEstimate: true, hasFailed: true}},
+		{`"failed","output":[{"content":[{"text":"half"}]}]`, settlement{isEstimate: true, hasFailed: true}},
+		{`"failed","usage":{"input_tokens":9,"output_tokens":9}`, settlement{hasFailed: true}},
+		{`"cancelled","output":[]`, settlement{isEstimate: true}},
+		{`"completed","usage":{"input_tokens":9,"output_tokens":9,"pages":2}`, settlement{isEstimate: true}},
+	}
+	spy := new(settlementSpy)
+	r := newRig(t, spendLimit, func(c *Config) {
+		spy.Limiter = c.Limiter
+		c.Limiter = spy
+	})
+	r.setAnswer(func(w http.ResponseWriter, req *http.Request) {
+		if i, err := strconv.Atoi(path.Base(req.URL.Path)); err == nil {
+			io.WriteString(w, `{"status":`+cases[i].result+"}")
+		} else {
+			io.WriteString(w, `{"status":"queued","id":"`+req.URL.Query().Get("id")+`"}`)
+		}
+	})
+	for i := range cases {
+		r.ask(200, responsesPath+"?id="+strconv.Itoa(i), `"background":true,"model":"`+strconv.Itoa(i)+`"`)
+	}
+	r.must(r.Drain(t.Context()))
+	for i, c := range cases {
+		if got, _ := spy.settled.Load(strconv.Itoa(i)); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", c.result, got, c.want)
+		}
+	}
+}
