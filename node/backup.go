@@ -25,7 +25,7 @@ func (n *Node) Backup(ctx context.Context, w BackupWriter) error { return n.back
 
 func (n *Node) wireBackup() error {
 	n.backup = backup.New(n.cl, backup.Config{
-		Audit: n.audit, Policies: n.policySync, Tokens: n.tokens, Breakers: n.breakers,
+		Audit: n.audit, Policies: n.policySync, Tokens: n.tokens, Breakers: n.breakers, Store: n.cfg.Store,
 		Owned: n.engine.Owner.Table, ReadComplete: n.parts.ReadComplete, Label: n.parts.BackupLabel, History: n.history,
 	})
 	for _, store := range []any{n.cfg.Store, n.cfg.Groups} {

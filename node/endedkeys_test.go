@@ -210,3 +210,22 @@ func TestRefundByIDIsAudited(t *testing.T) {
 		t.Errorf("after erasure: %+v, %v", refunds(), err)
 	}
 }
+
+// Release 0.5 takes a key with a first hash for an unknown one.
+func TestRotationRecordsFirstHashOnceFinalized(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := start(t, Config{Policies: policies(t), Unfinalized: true})
+		_, r := s.Customers().GenerateKey(t.Context(), policy.APIKey{Tier: "free"})
+		_, r = s.Customers().RotateKey(t.Context(), r.Key.Hash, 0)
+		if r.Err != nil || r.Key.FirstHash != nil {
+			t.Fatalf("before finalizing: %+v", r)
+		}
+		if _, err := s.FinalizeUpgrade(t.Context()); err != nil {
+t.Fatal(err)
+}
+		secret, _ := s.Customers().RotateKey(t.Context(), r.Key.Hash, 0)
+		if k, _ := s.VerifyAPIKey(t.Context(), secret); k == nil || k.FirstHash == nil || *k.FirstHash != r.Key.Hash {
+			t.Errorf("after finalizing: %+v", k)
+		}
+	})
+}

@@ -55,6 +55,9 @@ type APIKey struct {
 	Hint string `json:"hint,omitempty"`
 	// CreatedAt is when the key was first stored with a Hint.
 	CreatedAt time.Time `json:"created_at,omitzero"`
+	// FirstHash identifies the holder of a key without User and Tenant across rotations: it is the hash of
+	// their first key, or nil if this is the first. Only a rotation sets it.
+	FirstHash *KeyHash `json:"-"`
 }
 
 // HasExpired reports whether the key no longer works at now.

@@ -65,7 +65,8 @@ func Export(dir string, w io.Writer) (sum Summary, err error) {
 		return sum, fmt.Errorf("%w: %s is damaged, so an export would be incomplete: "+
 			"start a node on it once to salvage the readable data, or copy the directory", ErrStore, dir)
 	}
-	sum.Omitted = s.omissions()
+	keys, unreadable := s.sealingKeys()
+	sum.Omitted = append(s.omissions(), unreadable...)
 	var breakers []node.Breaker
 	if s.hasBucket(nodeBucket) {
 		if breakers, err = s.Breakers(); err != nil {
@@ -109,6 +110,9 @@ func Export(dir string, w io.Writer) (sum Summary, err error) {
 			}
 			return err
 		})
+	}
+	for _, key := range keys {
+		err = errors.Join(err, addFile(stateSealingKey, writeBytes(key)))
 	}
 	if err == nil {
 		err = addFile(stateGroups, func(w io.Writer) error { return exportJournals(dir, w) })

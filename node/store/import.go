@@ -90,6 +90,8 @@ func Import(r io.Reader, dir string, log *slog.Logger) (sum Summary, err error) 
 			err = s.importBreakers(tr)
 		case statePolicies:
 			err = s.importPolicies(tr)
+		case stateSealingKey:
+			err = s.importSealingKey(tr)
 		case stateHistory:
 			err = history.add(tr)
 		case stateSummary:

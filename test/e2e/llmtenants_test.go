@@ -163,6 +163,38 @@ func TestLLMProxyRestart(t *testing.T) {
 	a.compareBill(t, "globex")
 }
 
+// Conversations survive a restore after a new credential, also into a directory that has its own key.
+func TestLLMProxyRestore(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
+	a := newSharedAccount(t)
+	state := func(args ...string) {
+		if res := run(t, append([]string{"state"}, args...)...); res.code != 0 {
+			t.Fatalf("%s: %s", args, res.stderr)
+		}
+	}
+	nextTurns := make(map[string]string) // by API key
+	for _, name := range []string{"lost", "used"} {
+		a.setCredential(t, providerCredential+name)
+		d := a.start(t, name)
+		key := newAPIKey(t, d, "--tenant", name)
+		id := callResponses(t, d, key, 200, `{"model":"m","input":"for acme: hello"}`).Get("id").Str
+		nextTurns[key] = `{"model":"m","input":"for acme: more","previous_response_id":"` + id + `"}`
+		state("backup", filepath.Join(a.dir, name+".backup"), "--addr", d.http)
+		d.terminate(t)
+	}
+	state("import", filepath.Join(a.dir, "lost.backup"), filepath.Join(a.dir, "used"))
+	state("export", filepath.Join(a.dir, "used"), filepath.Join(a.dir, "export"))
+	state("import", filepath.Join(a.dir, "export"), filepath.Join(a.dir, "new"))
+	a.setCredential(t, providerCredential)
+	d := a.start(t, "new")
+	stranger := newAPIKey(t, d, "--tenant", "globex")
+	for key, next := range nextTurns {
+		callResponses(t, d, key, 200, next)
+		callResponses(t, d, stranger, 403, next)
+	}
+}
+
 func TestLLMProxyAcceptsCallsWhileUnready(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()

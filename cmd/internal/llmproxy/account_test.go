@@ -74,6 +74,23 @@ func TestExtrasAreChargedOrRefused(t *testing.T) {
 	r.wantCharged(account)
 }
 
+func TestSurchargesNeedPrices(t *testing.T) {
+	r := newRig(t, spendLimit+"llm_proxy: {refuse_unpriced: true}")
+	for _, c := range [][3]string{
+		{"/ai/v1/messages", `"inference_geo":"us","service_tier":"auto"`, "service_tiers.us"},
+		{"/ai/model/x/converse", `"serviceTier":{"type":"priority"}`, "service_tiers.priority"},
+		{"/ai/model/x/converse", `"performanceConfig":{"latency":"optimized"}`, "service_tiers.fast"},
+	} {
+		if got := r.ask(403, c[0], c[1]); !strings.Contains(got, c[2]) {
+			t.Errorf("%s: want %s in %s", c[1], c[2], got)
+		}
+	}
+	r.answerWith(`{"usage":{"input_tokens":9,"output_tokens":9,"pages":2}}`)
+	for range 2 { // unknown usage refuses no later call either
+		r.ask(200, "/ai/v1/messages", `"inference_geo":"global"`)
+	}
+}
+
 func TestBackgroundCallsAreChargedOnce(t *testing.T) {
 	t.Parallel()
 	r, account := withAccount(newRig(t, spendLimit))

@@ -35,6 +35,8 @@ type Config struct {
 
 	// Secret seals the IDs of the objects that providers store. All nodes need the same.
 	Secret []byte
+	// OtherSecrets only open IDs.
+	OtherSecrets [][]byte
 	// Finalized, if set, reports whether all nodes can open sealed IDs. Until then, none are sealed.
 	Finalized func() bool
 	// Dir, if set, keeps the running background calls across a restart.
@@ -129,7 +131,7 @@ func New(cfg Config) *Proxy {
 		Advice: "if policies or API keys use addresses, set --trusted-networks to include the proxy, and " +
 			"--llm-client-ip-header if it does not write X-Forwarded-For",
 	}
-	p.idKey = storedid.NewKey(cfg.Secret)
+	p.idKey = storedid.NewKey(cfg.Secret, cfg.OtherSecrets...)
 	p.background = newFollower(&p.cfg, p.targets)
 	p.left = p.background.store.load()
 	limiter := authenticated{cfg.Limiter, cfg.Keys}

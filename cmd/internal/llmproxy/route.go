@@ -47,8 +47,8 @@ func (u *Upstream) resolve(r *http.Request, rest string, ex *exchange) (*url.URL
 	if hasEncodedSlash(r.URL.RawPath) && !u.keepModelSlashes(r, to) {
 		return nil, badRequest("The path has an encoded slash outside the name of a model.")
 	}
-	isOwnCall = isOwnCall && !isWebSocket(r.Header)
-	if why := whyRefused(r, to); why != "" && !isOwnCall && !u.allows(r.Method, rest) {
+	isOwn := (isOwnCall || ex.readsOwnFile(r.Method)) && !isWebSocket(r.Header)
+	if why := whyRefused(r, to); why != "" && !isOwn && !u.allows(r.Method, rest) {
 		return nil, forbidden(notForwarded + why + ". Its operator can allow the route.")
 	}
 	to.RawQuery, denied = cleanQuery(r.URL.RawQuery, ex)

@@ -37,6 +37,8 @@ func (c *customer) objectOwner() string {
 		return "tenant " + c.owner.Tenant
 	case c.owner.User != "":
 		return "user " + c.owner.User
+	case c.owner.FirstHash != nil:
+		return "key " + string(c.owner.FirstHash[:])
 	}
 	return "key " + string(c.owner.Hash[:])
 }
@@ -72,6 +74,16 @@ func (ex *exchange) openPath(method, path string) (opened string, isOwnCall bool
 		}
 	}
 	return strings.Join(segments, "/"), isOwnCall, nil
+}
+
+// readsOwnFile reports whether a request reads or lists files that the customer's calls have generated.
+func (ex *exchange) readsOwnFile(method string) bool {
+	if method != http.MethodGet {
+		return false
+	}
+	base, ok := ex.ids.OwnFile()
+	// Below anything but the root of an API, the same path would name another kind of object.
+	return ok && llm.Classify(http.MethodPost, base+"/responses") == llm.Endpoint{Metering: llm.Metered}
 }
 
 // ownActions are the methods, and paths below a call, that its owner may use. Deleting is not among them,

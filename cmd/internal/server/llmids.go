@@ -64,6 +64,24 @@ func (o *Options) sealingSecret(dir string) ([]byte, error) {
 	return derived, nil
 }
 
+// importedSecrets returns the keys that drossel state import has put beside a different ids.key in dir.
+func (o *Options) importedSecrets(dir string) (all [][]byte) {
+	if dir == "" {
+		return nil
+	}
+	names, _ := fs.Glob(os.DirFS(dir), "ids.*.key") // the pattern is valid
+	for _, name := range names {
+		key, err := os.ReadFile(filepath.Join(dir, name))
+		if err != nil || len(key) != sha256.Size {
+			o.node.Logger.Warn("a key of the LLM proxy is unreadable or damaged, so its conversations get 403; "+
+				"import the backup again", "file", filepath.Join(dir, name), "error", err)
+			continue
+		}
+		all = append(all, key)
+	}
+	return all
+}
+
 // sealsIDs returns a function that reports whether n's cluster has the version that seals IDs. It caches the
 // answer, because collecting the statistics is slow.
 func sealsIDs(n *node.Node) func() bool {

@@ -211,6 +211,7 @@ func (o *Options) setUpLLMProxy(ls *listeners, n *node.Node) error {
 	if cfg.Secret, err = o.sealingSecret(cfg.Dir); err != nil {
 		return fmt.Errorf("--llm-proxy: %w", err)
 	}
+	cfg.OtherSecrets = o.importedSecrets(cfg.Dir)
 	cfg.Finalized = sealsIDs(n)
 	cfg.ApplyRecord = n.Customers().Identify
 	cfg.Pauser = n

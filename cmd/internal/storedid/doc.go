@@ -9,6 +9,8 @@
 //	fields.go    where the providers' APIs have IDs
 //	rewriter.go  replaces those fields in JSON and in server-sent events
 //	exchange.go  decides which IDs a request may use, and seals those of its response
+//	inline.go    recognizes values that look like references, but reach nothing stored
+//	files.go     recognizes the paths of a tenant's generated files
 //	response.go  applies that to the body of an http.Response
 //
 // It does not authenticate tenants, or decide which routes they may use.

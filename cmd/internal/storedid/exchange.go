@@ -34,6 +34,8 @@ type Exchange struct {
 
 	sent   map[string]string // how the request spelled each of the provider's IDs
 	stores bool              // the request asks for a response with stored IDs
+
+	describesFiles bool // the response has the metadata of the owner's files
 }
 
 // Open returns the provider's ID if text is sealed for the owner, and text if it is not sealed. Otherwise ok
@@ -67,7 +69,8 @@ func (e *Exchange) OpenBody(body []byte) (opened []byte, refusal string) {
 		if collection == items && w.watched == interactionFields { // a step's ID only pairs it with its result
 			return value
 		}
-		if start := w.open[len(w.open)-1].start; collection == items && e.RefuseUnknown {
+		start := w.open[len(w.open)-1].start
+		if collection == items && e.RefuseUnknown {
 			if start != itemStart {
 				itemStart, isComplete = start, isCompleteItem(body[start:])
 			}
@@ -76,6 +79,10 @@ func (e *Exchange) OpenBody(body []byte) (opened []byte, refusal string) {
 			}
 		}
 		value, reason := e.openField(collection, value)
+		if reason == Unknown && refusal == "" && isInline(f, value, body[start:]) {
+			e.remember(value, value)
+			return value
+		}
 		refusal = cmp.Or(refusal, reason)
 		return value
 	}
@@ -178,6 +185,9 @@ func (e *Exchange) sealField(collection, id string) string {
 		return sent
 	}
 	if isKeyword(collection, id) || e.isShared(collection) {
+		return id
+	}
+	if id == conversationOfItems(e.Path) { // deleting an item returns its conversation, which is shared
 		return id
 	}
 	return e.Key.seal(e.Owner, id, mixedCase)

@@ -17,6 +17,8 @@ type field struct {
 	// stores is set for a field of a request that makes the provider store something, although its API
 	// normally does not. It is the tree of that API's responses.
 	stores *field
+	// inToolResult is set for a field that is either part of a medium, or arbitrary data of a client's tool.
+	inToolResult bool
 }
 
 const (
@@ -114,6 +116,11 @@ var (
 	interactionFields = newInteractionFields()
 	messageFields     = newMessageFields()
 	chatFields        = newErrorFields().ids(items, "choices.message.audio.id choices.delta.audio.id")
+
+	// These responses are one object, or a list of them.
+	conversationFields = itemFields().ids(errorText, "error.message").ids(items, "first_id last_id").nest(itemFields(), "data")
+	fileFields = newErrorFields().ids("files", "id data.id first_id last_id").
+		ids("containers", "container_id data.container_id").ids(uris, "name uri download_uri")
 )
 
 // contentFields are those of a message and its parts, in all APIs.
@@ -143,7 +150,9 @@ func toolFields() *field {
 
 // stepFields are those of a step of Gemini's interactions.
 func stepFields() *field {
-	return new(field).ids(uris, "uri result.uri").nest(contentFields(), "content summary")
+	f := new(field).ids(uris, "uri result.uri").nest(contentFields(), "content summary")
+	f.at("result.uri").inToolResult = true
+	return f
 }
 
 // itemFields are those of an item of OpenAI's responses, or of a step.
@@ -218,6 +227,18 @@ func fieldsOfResponse(path string) (f *field, always bool) {
 		return responseFields, true
 	case strings.Contains(path, "/interactions"):
 		return interactionFields, true
+	case conversationOfItems(path) != "":
+		return conversationFields, true
 	}
 	return nil, false
+}
+
+// conversationOfItems returns the ID in a path that names the items of a conversation, or "".
+func conversationOfItems(path string) string {
+	_, rest, _ := strings.Cut(path, "/conversations/")
+	id, below, _ := strings.Cut(rest, "/")
+	if below != "items" && !strings.HasPrefix(below, "items/") {
+		return ""
+	}
+	return id
 }

@@ -18,6 +18,8 @@ func (e *Exchange) SealResponse(res *http.Response, maySeal func() bool, scratch
 	switch {
 	case res.StatusCode == http.StatusSwitchingProtocols:
 		return
+	case e.describesFiles:
+		fields = fileFields
 	case always, e.stores, fields != nil && len(e.sent) > 0:
 	case res.StatusCode >= http.StatusBadRequest && len(e.sent) > 0:
 		fields = errorFields

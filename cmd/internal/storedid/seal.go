@@ -41,14 +41,19 @@ var (
 type Key struct {
 	macs  sync.Pool // of hash.Hash; creating one takes longer than using it
 	block cipher.Block
+	others []*Key // only open
 }
 
-// NewKey derives a key from a secret.
-func NewKey(secret []byte) *Key {
+// NewKey derives a key from a secret. It also opens the IDs that were sealed with the other secrets.
+func NewKey(secret []byte, others ...[]byte) *Key {
 	encryption := sha256.Sum256(append([]byte("stored IDs: encryption "), secret...))
 	block, _ := aes.NewCipher(encryption[:]) // it accepts a key of this size
 	mac := sha256.Sum256(append([]byte("stored IDs: authentication "), secret...))
-	return &Key{macs: sync.Pool{New: func() any { return hmac.New(sha256.New, mac[:]) }}, block: block}
+	k := &Key{macs: sync.Pool{New: func() any { return hmac.New(sha256.New, mac[:]) }}, block: block}
+	for _, other := range others {
+		k.others = append(k.others, NewKey(other))
+	}
+	return k
 }
 
 func (k *Key) digest(owner, id string) []byte {
@@ -96,6 +101,15 @@ const (
 
 // open returns the provider's ID if text was sealed for the owner, and otherwise text.
 func (k *Key) open(owner, text string) (id string, whose ownership) {
+	id, whose = k.decrypt(owner, text)
+	for i := 0; whose == foreign && i < len(k.others); i++ {
+		id, whose = k.others[i].decrypt(owner, text)
+	}
+	return id, whose
+}
+
+// decrypt is open without the other keys.
+func (k *Key) decrypt(owner, text string) (id string, whose ownership) {
 	prefix, rest := splitPrefix(text)
 	a := mixedCase
 	if strings.HasPrefix(rest, lowerCase.marker) {

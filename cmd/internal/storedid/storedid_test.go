@@ -120,11 +120,38 @@ func TestInventedItemIDsReachNothing(t *testing.T) {
 	}
 }
 
+func TestInlineValuesNeedNoOwner(t *testing.T) {
+	const responses, interactions = "/v1/responses", "/v1beta/interactions"
+	for _, c := range []struct{ path, item, refusal string }{
+		{responses, `"id":"rs_1","type":"reasoning","encrypted_content":"x"`, ""},
+		{responses, `"type":"compaction","encrypted_content":"x","id":"cmp_1"`, ""},
+		{responses, `"id":"rs_1","type":"reasoning","encrypted_content":null`, Unknown},
+		{responses, `"id":"rs_1","type":"reasoning"},{"encrypted_content":"x"`, Unknown},
+		{responses, `"id":"rs_1","type":"reasoning","encrypted_content":"x","Type":"item_reference"`, Unknown},
+		{responses, `"id":"rs_1","type":"item_reference","encrypted_content":"x"`, Unknown},
+		{responses, `"id":"msg_1","type":"reasoning","encrypted_content":"x"`, Unknown},
+		{responses, `"id":"` + key.seal("globex", "rs_1", mixedCase) + `","type":"reasoning","encrypted_content":"x"`, Foreign},
+		{interactions, `"type":"function_result","result":{"uri":"s3://b/report","rows":3}`, ""},
+		{interactions, `"type":"function_result","result":[{"uri":"s3://b/1"},{"uri":"gs://b/2","type":"table"}]`, ""},
+		{interactions, `"type":"function_result","result":[{"uri":"gs://b/1","type":"image"}]`, Unknown},
+		{interactions, `"type":"function_result","result":{"uri":"files/abc"}`, Unknown},
+		{interactions, `"uri":"s3://b/1"`, Unknown},
+	} {
+		body := `{"input":[{` + c.item + "}]}"
+		if got, refusal := exchange("acme", c.path, true).OpenBody([]byte(body)); refusal != c.refusal || string(got) != body {
+			t.Errorf("%s: got %s, %q", c.item, got, refusal)
+		}
+	}
+}
+
 func TestResponses(t *testing.T) {
 	for path, body := range map[string]string{
 		"/v1/responses": ": a \"comment {\r\n\r\nevent: x\r\ndata: {\"response\":\r\ndata: {\"id\": \"ID\"}}\r\n\r\n" +
 			`data: {"delta":"\"id\":\"x\\","item_id":"ID","annotation":{"container_id":"ID"}}` + "\n\ndata: [DONE]\n\n",
 		"/v1/responses/compact": "\n" + `{"output":[{"id":"ID","call_id":"c"}],"metadata":{"id":"x"},"message":"` + strings.Repeat("x", 2*maxID) + `"}`,
+		"/v1/conversations/conv_1/items": `{"data":[{"id":"ID","container_id":"ID"}],"last_id":"ID"}`,
+		"/v1/conversations/conv_1/items/read": `{"id":"ID","content":[{"annotations":[{"file_id":"ID"}]}]}`,
+		"/v1/conversations/conv_1/items/deleted": `{"id":"conv_1"}`,
 		"/v1/messages":          `{"id":"ID","container":{"id":"ID"},"content":[{"id":"t","content":{"content":[{"file_id":"ID"}]}}]}`,
 		"/v1/chat/completions":  `{"id":"c","choices":[{"message":{"audio":{"id":"ID"}}}]}`,
 		"/v1beta/interactions":  `data: {"interaction":{"id":"ID","environment_id":"ID","steps":[{"id":"s"}]}}`,

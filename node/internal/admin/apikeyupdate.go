@@ -16,6 +16,11 @@ import (
 
 // Generate stores a new API key with the attributes of k, and returns its secret.
 func (a *APIKeys) Generate(ctx context.Context, k policy.APIKey) (secret string, r policy.APIKeyResult) {
+	k.FirstHash = nil // k may be a copy of another holder's key
+	return a.generate(ctx, k)
+}
+
+func (a *APIKeys) generate(ctx context.Context, k policy.APIKey) (secret string, r policy.APIKeyResult) {
 	secret = k.Generate()
 	if r.Err = k.Validate(); r.Err != nil { // Set would revoke a key without an owner
 		return "", r

@@ -1,12 +1,14 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/settings/keystore"
 )
 
@@ -19,11 +21,14 @@ func (a *APIKeys) Rotate(ctx context.Context, hash policy.KeyHash, grace time.Du
 	}
 	next := *old
 	next.CreatedAt = time.Time{}
+	if old.User == "" && old.Tenant == "" && a.cl.Finalized(cluster.Version4) {
+		next.FirstHash = cmp.Or(old.FirstHash, &hash)
+	}
 	former, repeated := keystore.FormerExpiry(text)
 	if repeated {
 		next.ExpiresAt = former
 	}
-	if secret, r = a.Generate(ctx, next); r.Err != nil {
+	if secret, r = a.generate(ctx, next); r.Err != nil {
 		return "", r
 	}
 	if err := a.retire(ctx, old, grace); err != nil {

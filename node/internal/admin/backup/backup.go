@@ -62,7 +62,12 @@ type historyWriter interface {
 	OmitHistory(nodes []string)
 }
 
-// Config holds the components that a backup reads. All fields are required.
+// A localWriter is a Writer that also saves files of this node's store.
+type localWriter interface {
+	WriteLocal(store any) error
+}
+
+// Config holds the components that a backup reads. All fields but Store are required.
 type Config struct {
 	Audit    *audit.Log
 	Policies *policysync.Syncer
@@ -70,6 +75,7 @@ type Config struct {
 	Breakers *breakers.Syncer
 	History  *history.Service
 	Owned    *table.Table
+	Store any
 	// Label returns the bytes that must precede a blob of the partition.
 	Label func(partition int) []byte
 	// ReadComplete calls read, and fails unless Owned had the whole partition all that time.
@@ -121,6 +127,11 @@ func (r *Reader) read(ctx context.Context, w Writer) error {
 		}
 		if len(missing) > 0 {
 			hw.OmitHistory(missing)
+		}
+	}
+	if lw, ok := w.(localWriter); ok {
+		if err := lw.WriteLocal(r.cfg.Store); err != nil {
+			return err
 		}
 	}
 	return w.Finish()

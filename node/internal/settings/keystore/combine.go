@@ -47,6 +47,7 @@ func combineAPIKeys(texts []string) string {
 		all.Name = cmp.Or(k.Name, all.Name)
 		all.Hint = cmp.Or(k.Hint, all.Hint)
 		all.CreatedAt = cmp.Or(all.CreatedAt, k.CreatedAt)
+		all.FirstHash = cmp.Or(all.FirstHash, k.FirstHash)
 		all.ExpiresAt = cmp.Or(k.ExpiresAt, all.ExpiresAt)
 		if len(k.Addresses) > 0 {
 			all.Addresses = k.Addresses
