@@ -221,8 +221,8 @@ func TestRotationRecordsFirstHashOnceFinalized(t *testing.T) {
 			t.Fatalf("before finalizing: %+v", r)
 		}
 		if _, err := s.FinalizeUpgrade(t.Context()); err != nil {
-t.Fatal(err)
-}
+			t.Fatal(err)
+		}
 		secret, _ := s.Customers().RotateKey(t.Context(), r.Key.Hash, 0)
 		if k, _ := s.VerifyAPIKey(t.Context(), secret); k == nil || k.FirstHash == nil || *k.FirstHash != r.Key.Hash {
 			t.Errorf("after finalizing: %+v", k)

@@ -29,7 +29,7 @@ type meter struct {
 	cacheShares    cacheShares
 	statedUnits    atomic.Pointer[[]string] // the units in which the Limiter accepts costs; see reserveKnown
 	warnedUnits    sync.Map                 // units of limits that calls do not report
-	warnedOfUsage atomic.Bool // the log has named a field of the usage that is not charged
+	warnedOfUsage  atomic.Bool              // the log has named a field of the usage that is not charged
 	failures       atomic.Uint64
 	configErrors   atomic.Uint64
 }

@@ -47,7 +47,7 @@ func (c *call) outcomeLocked(broken bool) outcome {
 	if complete && !u.Counted {
 		c.meter.counters.noUsage.Add(1)
 	}
-	u.Partial = resp.hasGaps(&u) // unknown fields mark the charge, but do not change it
+	u.Partial = resp.hasGaps(&u)                                          // unknown fields mark the charge, but do not change it
 	if rest := resp.unattributed(&u); rest > 0 && !c.parsed.generates() { // without output, the whole total is input
 		u.Input, u.Partial = u.Input+rest, false
 	}

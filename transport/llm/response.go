@@ -50,10 +50,10 @@ var responseFields = func() map[string]field {
 
 		"usage.seconds": {role: audioSeconds}, "duration": {role: audioSeconds},
 		"usageMetadata.serviceTier": {role: tierName}, "usageMetadata.trafficType": {role: tierName},
-		"serviceTier.type":       {role: tierName}, // Bedrock
-		"performanceConfig.latency": {role: speedName},
-		"usage.cacheDetails": {role: cacheEntry},
-		"usage.cacheDetails.ttl": {role: cacheEntry},
+		"serviceTier.type":               {role: tierName}, // Bedrock
+		"performanceConfig.latency":      {role: speedName},
+		"usage.cacheDetails":             {role: cacheEntry},
+		"usage.cacheDetails.ttl":         {role: cacheEntry},
 		"usage.cacheDetails.inputTokens": {role: cacheEntry},
 
 		"modelVersion":           {role: modelName},
@@ -119,7 +119,7 @@ type responseState struct {
 	hasServerInput bool        // the provider added input of its own
 	seconds        int64       // of transcribed audio
 	model, tier    cachedString
-	region cachedString
+	region         cachedString
 	isFast         bool // see isFastMode
 	ended          bool
 	failed         bool
@@ -131,11 +131,11 @@ type responseState struct {
 	hasFinishReason bool    // the model has finished, although the usage may still follow
 	completions     *counts // llama.cpp: the sum of the finished completions, or nil
 
-	modality   modality
+	modality    modality
 	cacheDetail cacheDetail
-	unknown unknownUsage
-	tools      toolUses
-	hasTimings bool // the server is llama.cpp
+	unknown     unknownUsage
+	tools       toolUses
+	hasTimings  bool // the server is llama.cpp
 
 	isStream   bool         // the response consists of several events
 	events     int          // number of finished events

@@ -51,9 +51,9 @@ type Usage struct {
 	// fast mode and Bedrock's optimized latency are "fast".
 	ServiceTier string
 
-	region string // Anthropic's inference_geo
-	textBytes int64 // bytes of generated text seen so far
-	chunks    int64 // number of strings that the text came in
+	region    string // Anthropic's inference_geo
+	textBytes int64  // bytes of generated text seen so far
+	chunks    int64  // number of strings that the text came in
 }
 
 // generated returns a lower bound of the output: the reported count or, if larger, an estimate from

@@ -47,9 +47,9 @@ type backgroundCall struct {
 	Used   map[string]int64
 	Served policy.Served
 
-	isExact bool
+	isExact   bool
 	hasFailed bool
-	file    string
+	file      string
 }
 
 // A follower keeps the reservations of background calls open, and settles them with their real usage. It

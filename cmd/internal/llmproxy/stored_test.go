@@ -30,13 +30,13 @@ func TestOnlyTheOwnerReadsGeneratedFiles(t *testing.T) {
 
 	const content = `{"id":"cfile_raw","name":"files/raw"}` // is not rewritten, although it looks like metadata
 	for path, answer := range map[string]string{
-		"/v1/containers/cntr_raw/files": `{"data":[{"id":"cfile_raw","container_id":"cntr_raw"}],"last_id":"cfile_raw"}`,
-		"/v1/containers/cntr_raw/files/cfile_raw": `{"id":"cfile_raw","container_id":"cntr_raw"}`,
+		"/v1/containers/cntr_raw/files":                   `{"data":[{"id":"cfile_raw","container_id":"cntr_raw"}],"last_id":"cfile_raw"}`,
+		"/v1/containers/cntr_raw/files/cfile_raw":         `{"id":"cfile_raw","container_id":"cntr_raw"}`,
 		"/v1/containers/cntr_raw/files/cfile_raw/content": content,
-		"/v1/files/file_raw": `{"id":"file_raw"}`,
-		"/v1/files/file_raw/content": content,
-		"/v1beta/files/raw": `{"name":"files/raw","downloadUri":"files/raw:download?alt=media"}`,
-		"/v1beta/files/raw:download": content,
+		"/v1/files/file_raw":                              `{"id":"file_raw"}`,
+		"/v1/files/file_raw/content":                      content,
+		"/v1beta/files/raw":                               `{"name":"files/raw","downloadUri":"files/raw:download?alt=media"}`,
+		"/v1beta/files/raw:download":                      content,
 	} {
 		r.answerWith(answer)
 		if answer != content {

@@ -124,7 +124,7 @@ func TestMediaToolsAndFastMode(t *testing.T) {
 		search + `}, "litellm_provider": "gemini"`:                                         "tools: {web_search_per_prompt: 0.035}",
 		search + `}, "litellm_provider": "gemini", "web_search_billing_unit": "per_query"`: "tools: {web_search: 0.035}",
 		`"file_search_cost_per_1k_calls": 2.5`:                                             "tools: {file_search: 0.0025}",
-		`"provider_specific_entry": {"us": 1.1}`: "service_tiers: {us: {input_tokens: 1.1, output_tokens: 2.2}}",
+		`"provider_specific_entry": {"us": 1.1}`:                                           "service_tiers: {us: {input_tokens: 1.1, output_tokens: 2.2}}",
 		`"provider_specific_entry": {"fast": 6}`:                                           "service_tiers: {fast: {input_tokens: 6, output_tokens: 12}}",
 	} {
 		res, err := priceimport.Import([]byte(`{"m": {"input_cost_per_token": 1e-06, "output_cost_per_token": 2e-06, `+fields+"}}"), nil)

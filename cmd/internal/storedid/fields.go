@@ -119,8 +119,8 @@ var (
 
 	// These responses are one object, or a list of them.
 	conversationFields = itemFields().ids(errorText, "error.message").ids(items, "first_id last_id").nest(itemFields(), "data")
-	fileFields = newErrorFields().ids("files", "id data.id first_id last_id").
-		ids("containers", "container_id data.container_id").ids(uris, "name uri download_uri")
+	fileFields         = newErrorFields().ids("files", "id data.id first_id last_id").
+				ids("containers", "container_id data.container_id").ids(uris, "name uri download_uri")
 )
 
 // contentFields are those of a message and its parts, in all APIs.

@@ -39,8 +39,8 @@ var (
 
 // A Key seals and opens IDs. It is safe for concurrent use.
 type Key struct {
-	macs  sync.Pool // of hash.Hash; creating one takes longer than using it
-	block cipher.Block
+	macs   sync.Pool // of hash.Hash; creating one takes longer than using it
+	block  cipher.Block
 	others []*Key // only open
 }
 

@@ -148,13 +148,13 @@ func TestResponses(t *testing.T) {
 	for path, body := range map[string]string{
 		"/v1/responses": ": a \"comment {\r\n\r\nevent: x\r\ndata: {\"response\":\r\ndata: {\"id\": \"ID\"}}\r\n\r\n" +
 			`data: {"delta":"\"id\":\"x\\","item_id":"ID","annotation":{"container_id":"ID"}}` + "\n\ndata: [DONE]\n\n",
-		"/v1/responses/compact": "\n" + `{"output":[{"id":"ID","call_id":"c"}],"metadata":{"id":"x"},"message":"` + strings.Repeat("x", 2*maxID) + `"}`,
-		"/v1/conversations/conv_1/items": `{"data":[{"id":"ID","container_id":"ID"}],"last_id":"ID"}`,
-		"/v1/conversations/conv_1/items/read": `{"id":"ID","content":[{"annotations":[{"file_id":"ID"}]}]}`,
+		"/v1/responses/compact":                  "\n" + `{"output":[{"id":"ID","call_id":"c"}],"metadata":{"id":"x"},"message":"` + strings.Repeat("x", 2*maxID) + `"}`,
+		"/v1/conversations/conv_1/items":         `{"data":[{"id":"ID","container_id":"ID"}],"last_id":"ID"}`,
+		"/v1/conversations/conv_1/items/read":    `{"id":"ID","content":[{"annotations":[{"file_id":"ID"}]}]}`,
 		"/v1/conversations/conv_1/items/deleted": `{"id":"conv_1"}`,
-		"/v1/messages":          `{"id":"ID","container":{"id":"ID"},"content":[{"id":"t","content":{"content":[{"file_id":"ID"}]}}]}`,
-		"/v1/chat/completions":  `{"id":"c","choices":[{"message":{"audio":{"id":"ID"}}}]}`,
-		"/v1beta/interactions":  `data: {"interaction":{"id":"ID","environment_id":"ID","steps":[{"id":"s"}]}}`,
+		"/v1/messages":                           `{"id":"ID","container":{"id":"ID"},"content":[{"id":"t","content":{"content":[{"file_id":"ID"}]}}]}`,
+		"/v1/chat/completions":                   `{"id":"c","choices":[{"message":{"audio":{"id":"ID"}}}]}`,
+		"/v1beta/interactions":                   `data: {"interaction":{"id":"ID","environment_id":"ID","steps":[{"id":"s"}]}}`,
 	} {
 		e := exchange("acme", path, false)
 		e.OpenBody([]byte(`{"thread":{},"audio":{}}`))

@@ -75,7 +75,7 @@ type Config struct {
 	Breakers *breakers.Syncer
 	History  *history.Service
 	Owned    *table.Table
-	Store any
+	Store    any
 	// Label returns the bytes that must precede a blob of the partition.
 	Label func(partition int) []byte
 	// ReadComplete calls read, and fails unless Owned had the whole partition all that time.
