@@ -184,7 +184,7 @@ func TestFoundingAfterTotalLoss(t *testing.T) {
 // TestJoinWhileLastMemberLeaves: who comes as the last member leaves has a cluster, or has a list of nobody but that one. It is mended then
 // like any list without a majority.
 func TestJoinWhileLastMemberLeaves(t *testing.T) {
-	alone, orphaned, runs := 0, 0, 40*max(someRuns(t), 3)
+	alone, runs := 0, 4*max(someRuns(t), 3)
 	for seed := range uint64(runs) {
 		w := nursery(seed)
 		w.alone[name(0)] = true
@@ -196,7 +196,6 @@ func TestJoinWhileLastMemberLeaves(t *testing.T) {
 		h := w.hosts[name(1)]
 		switch members := h.m.list.members; {
 		case len(members) == 1 && members[0] == name(0):
-			orphaned++
 			h.m.ForgetMember(h.time(), name(0))
 			h.flush()
 		case len(members) == 0: // it came too late
@@ -207,9 +206,29 @@ func TestJoinWhileLastMemberLeaves(t *testing.T) {
 		w.eventually(t, 10*sec)
 		w.sound(t)
 	}
-	if alone == 0 || orphaned == 0 {
-		t.Errorf("of %d runs, %d came too late and %d knew only the member that left; want some of each", runs, alone, orphaned)
+	if alone == 0 || alone == runs {
+		t.Errorf("%d of the runs are about nothing", alone)
 	}
+}
+
+func TestJoinerFoundsAfterOnlyMemberIsRemoved(t *testing.T) {
+	w := nursery(1)
+	w.alone[name(0)] = true
+	w.start(name(0))
+	w.run(2 * sec)
+	h := w.start(name(1))
+	for end := w.now + sec; h.m.list.Empty() && w.now < end; {
+		w.run(w.now + ms/100)
+	}
+	w.crash(name(0))
+	w.run(w.now + 3*sec)
+	if members := h.m.list.members; len(members) != 1 || members[0] != name(0) {
+		t.Fatalf("the joiner knows the members %v, want only the one that crashed", members)
+	}
+	h.m.ForgetMember(h.time(), name(0))
+	h.flush()
+	w.eventually(t, 10*sec)
+	w.sound(t)
 }
 
 // TestJoinAfterLastMemberLeft: who comes when the last member has left founds a cluster, if it is told to.
