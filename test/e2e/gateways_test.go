@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -23,6 +24,7 @@ import (
 type gateway struct {
 	program string
 	files   []string // the first is the one it is told
+	source  string   // the directory of files, if it is not ../gateways
 	args    func(file, dir, at string) []string
 	fields  []string // that a served request has
 	refuses bool     // what no node has answered
@@ -269,7 +271,7 @@ func (g gateway) run(t *testing.T, name, node, service string, oldnew ...string)
 		"events {}\n\nhttp {\n", "events {}\nhttp { access_log off; client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path fastcgi; "+
 			"uwsgi_temp_path uwsgi; scgi_temp_path scgi;\n")
 	for _, f := range g.files {
-		text, err := os.ReadFile(filepath.Join("..", "gateways", f))
+		text, err := os.ReadFile(filepath.Join(cmp.Or(g.source, "../gateways"), f))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,9 +13,9 @@ static_resources:
         typed_config:
           "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
           stat_prefix: edge
-          # The client's address is that of the connection, unless this many trusted proxies are in front of Envoy.
+          # Append the peer to X-Forwarded-For. The node reads only that last address, unless its --trusted-networks
+          # names it as a load balancer.
           use_remote_address: true
-          xff_num_trusted_hops: 0
           # Normalize paths, or clients can bypass a limit on /v1/search with /v1//search or /v1/%73earch.
           normalize_path: true
           merge_slashes: true
@@ -45,7 +45,7 @@ static_resources:
                 path_prefix: "/v1/auth?wait=0&identity=1&path="
                 authorization_request:
                   headers_to_add:
-                  - {key: x-forwarded-for, value: "%DOWNSTREAM_REMOTE_ADDRESS_WITHOUT_PORT%"}
+                  - {key: x-forwarded-for, value: "%REQ(X-FORWARDED-FOR)%"}
                   - {key: x-forwarded-method, value: "%REQ(:METHOD)%"}
                   - {key: x-forwarded-host, value: "%REQ(:AUTHORITY)%"}
                   - {key: x-forwarded-uri, value: "%REQ(:PATH)%"}

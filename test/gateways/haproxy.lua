@@ -3,6 +3,14 @@ local timeout = 1000 -- ms: the proxy gives up before, since a request that is l
 -- The access token from drossel token new, required if the node listens beyond loopback.
 local token = os.getenv("DROSSEL_TOKEN") or ""
 
+-- Appends the peer to the lines of X-Forwarded-For. The node reads only that last address, unless its
+-- --trusted-networks names it as a load balancer.
+local function forwarded_for(lines, peer)
+	if not lines then return peer end
+	-- Clients write the start. If it were too long or not text, the call would fail, and the request pass.
+	return table.concat(lines, ", ", 0):sub(-512):gsub("[^\t -~]", "?") .. ", " .. peer
+end
+
 local function drossel(txn)
 	local client = txn.http:req_get_headers()
 	local host = (txn.f:req_fhdr("host") or ""):gsub(":%d*$", "") -- without a port, which clients could vary
@@ -12,7 +20,7 @@ local function drossel(txn)
 		timeout = timeout,
 		-- Set every header that the node reads, so that clients cannot spoof them.
 		headers = {
-			["x-forwarded-for"] = {txn.f:src()},
+			["x-forwarded-for"] = {forwarded_for(client["x-forwarded-for"], txn.f:src())},
 			["x-forwarded-method"] = {txn.f:method()},
 			["x-forwarded-uri"] = {txn.f:pathq()},
 			["x-forwarded-host"] = {host},

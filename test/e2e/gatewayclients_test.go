@@ -1,0 +1,128 @@
+package e2e
+
+import (
+	"bufio"
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
+	"github.com/drossel-dev/drossel/test/release"
+)
+
+const balancerAddress = "127.0.8.1"
+
+// TestGatewaysCountTheClient runs every shipped configuration with and without a load balancer, set up as in
+// the guide. The test takes the balancer's place: it connects from that address, and appends the client's.
+func TestGatewaysCountTheClient(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
+	service := newBackend(t)
+	policies := file(t, "limits.yaml", `
+version: 1
+policies: {web: {when: {route: "/pages/*", method: GET, host: example.com}, key: [ip, route], limits: {requests: 1/d}}}`)
+	names := slices.Sorted(maps.Keys(gateways))
+	all := slices.Concat(names, envoys, []string{envoyAuthz, "quick start"})
+	forgeries := []string{
+		"X-Forwarded-For: 192.0.2.1\r\n",
+		"X-Forwarded-For: 192.0.2.2\r\nX-Forwarded-For: 192.0.2.3, " + balancerAddress + "\r\n",
+		"X-Forwarded-For: " + strings.Repeat("192.0.2.4, ", 700) + "192.0.2.4\r\n",
+		"X-Forwarded-For: \"unknown,\r\n",
+		"X-Forwarded-For: \x01\r\n",
+		"X-Forwarded-Uri: /free\r\nX-Forwarded-Method: PUT\r\nX-Forwarded-Host: free\r\nX-Real-IP: 192.0.2.5\r\nX-Forwarded-For: ::2\r\n",
+	}
+	for _, setup := range []struct {
+		name             string
+		flags, gateways  []string
+		direct, balanced bool // how clients arrive
+	}{
+		{"no balancer", nil, all, true, false},
+		{"counted balancer", []string{"--trusted-proxies", "2"}, all, false, true},
+		{"named balancer", []string{"--trusted-networks", balancerAddress}, slices.Concat(names, []string{envoyAuthz, "quick start"}), true, true},
+		{"last release", nil, names, true, false},
+	} {
+		d := start(t, append(setup.flags, "--policy", policies)...)
+		for i, name := range setup.gateways {
+			t.Run(setup.name+"/"+name, func(t *testing.T) {
+				source := ""
+				if setup.name == "last release" {
+					source = filepath.Join(release.Source(t, release.Last), "test", "gateways")
+				}
+				at := runGatewayBehind(t, name, source, setup.balanced, d, service.addr)
+				admitsOnce := func(peer string, forward func(header string) string) {
+					for n, header := range append([]string{""}, forgeries...) {
+						status := rawStatus(t, peer, at, fmt.Sprint("/pages/", i), forward(header))
+						switch {
+						case n == 0 && status == http.StatusOK:
+						case n > 0 && status == http.StatusTooManyRequests:
+						case strings.Contains(header, "\x01") && status >= http.StatusBadRequest:
+						default:
+							t.Errorf("request %d from %s with %.200q: status %d", n, peer, forward(header), status)
+						}
+					}
+				}
+				if setup.direct {
+					admitsOnce("127.0.8.2", func(h string) string { return h })
+					admitsOnce("127.0.8.3", func(h string) string { return h })
+				}
+				if setup.balanced { // some balancers add a line, and others extend the last
+					admitsOnce(balancerAddress, func(h string) string { return h + "X-Forwarded-For: 2001:db8::1\r\n" })
+					admitsOnce(balancerAddress, func(h string) string {
+						if h == "" {
+							return "X-Forwarded-For: 198.51.100.1\r\n"
+						}
+						return strings.TrimSuffix(h, "\r\n") + ", 198.51.100.1\r\n"
+					})
+				}
+			})
+		}
+	}
+}
+
+// runGatewayBehind is runAnyGateway with the gateway's own settings for a load balancer, if balanced is set.
+func runGatewayBehind(t *testing.T, name, source string, balanced bool, d *daemon, service string) string {
+	g, ok := gateways[name]
+	g.source = source
+	switch {
+	case name == "quick start":
+		_, text, _ := strings.Cut(readConfig(t, "../../cmd/drossel/docs/start/gateway.md"), "```caddyfile\n")
+		text, _, _ = strings.Cut(text, "```")
+		g = gateways["caddy"]
+		g.source = filepath.Dir(file(t, "Caddyfile", text))
+	case balanced && slices.Contains(envoys, name):
+		return runEnvoy(t, name, service, []string{d.grpc}, "xff_num_trusted_hops: 0", "xff_num_trusted_hops: 1")
+	case !ok:
+		return runAnyGateway(t, name, d, service)
+	case balanced && name == "traefik":
+		g.args = func(file, dir, at string) []string {
+			return append(gateways[name].args(file, dir, at), "--entrypoints.web.forwardedheaders.trustedips="+balancerAddress)
+		}
+	}
+	machine.Program(t, g.program)
+	at := g.run(t, name, d.http, service, "300ms", "50s", "50ms", "50s", "timeout = 1000 --", "timeout = 55000 --")
+	waitFor(t, name+" to have read its routes", func() bool { return rawStatus(t, "127.0.0.1", at, "/", "") == http.StatusOK })
+	return at
+}
+
+// rawStatus sends a request with header lines that net/http might refuse, and returns the status.
+func rawStatus(t *testing.T, source, url, path, header string) int {
+	t.Helper()
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(machine.Loopback(t, source))}}
+	conn, err := dialer.DialContext(t.Context(), "tcp", strings.TrimPrefix(url, "http://"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: example.com\r\n%s\r\n", path, header)
+	res, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+	return res.StatusCode
+}
