@@ -32,7 +32,7 @@ func meterReportCommand() *cobra.Command {
 a minute after the request. Days are in UTC.
 
 --unusual lists the customers who have used over five times as much, yesterday or today,
-as on a busy day of their previous two weeks. It omits new and tiny customers.
+as on a busy day of their last active weeks. It omits new and tiny customers.
 
 Exit codes: 0 the totals are complete, 1 they are partial, 2 no report.`,
 		Example: `  drossel meter report chat --subject acme --by day,model

@@ -43,8 +43,8 @@ func organizeFlags(cmd *cobra.Command) {
 		"llm-connect-timeout", "llm-response-timeout", "llm-idle-timeout", "llm-shutdown-delay", "llm-drain-timeout",
 		"llm-self-service")
 	cli.GroupFlags(cmd, "Usage metering flags", "usage-sink", "usage-format", "usage-token-file", "usage-ca",
-		"usage-interval", "usage-dir", "usage-spool-bytes", "usage-when-full", "usage-max-waiting", "usage-retention",
-		"usage-history", "usage-history-bytes")
+		"usage-cert", "usage-key", "usage-interval", "usage-dir", "usage-spool-bytes", "usage-when-full",
+		"usage-max-waiting", "usage-retention", "usage-history", "usage-history-bytes")
 	cli.GroupFlags(cmd, "Notification flags", "webhook-url", "webhook-secret-file", "webhook-ca", "webhook-dir")
 	cli.GroupFlags(cmd, "Strict limit flags", "redis", "redis-ca", "strict-deadline")
 	cli.GroupFlags(cmd, "Policy source flags (etcd and Consul)", "policy-etcd", "etcd", "etcd-user",

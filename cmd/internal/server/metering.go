@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -26,6 +27,7 @@ import (
 type meteringFlags struct {
 	meter                       meter.Config
 	sink, format, tokenFile, ca string
+	cert, key                   string
 	whenFull                    string
 }
 
@@ -47,6 +49,8 @@ func (f *meteringFlags) addTo(flags *pflag.FlagSet) {
 		"`FILE` with the bearer token of an HTTP sink, or the Kafka password (default: the value of DROSSEL_USAGE_TOKEN)")
 	flags.StringVar(&f.ca, "usage-ca", "",
 		"CA bundle `FILE` (PEM) used to verify the sink (default: the system's CAs)")
+	flags.StringVar(&f.cert, "usage-cert", "", "client certificate `FILE` (PEM) for a kafkas:// sink")
+	flags.StringVar(&f.key, "usage-key", "", "private key `FILE` for --usage-cert (default: the certificate file)")
 	flags.DurationVar(&f.meter.Interval, "usage-interval", time.Minute,
 		"how long usage is aggregated before events are written")
 	f.meter.SpoolBytes = 1 << 30
@@ -78,13 +82,17 @@ func (f *meteringFlags) config(dataDir string, stdout io.Writer, log *slog.Logge
 	switch {
 	case f.whenFull != "admit" && f.whenFull != "deny":
 		return cfg, fmt.Errorf("--usage-when-full is %q, want admit or deny", f.whenFull)
+	case f.key != "" && f.cert == "":
+		return cfg, errors.New("--usage-key needs --usage-cert")
+	case f.cert != "" && !strings.HasPrefix(f.sink, "kafkas:"):
+		return cfg, errors.New("--usage-cert is for Kafka with TLS: set --usage-sink kafkas://HOST:PORT/TOPIC")
 	case cfg.Dir == "" && f.sink != "file":
 		return cfg, errors.New("--usage-sink needs a directory in which to spool events: set --data-dir or --usage-dir")
 	case cfg.Dir == "":
 		return cfg, nil
 	}
 	cfg.Logger, cfg.DenyWhenFull = log, f.whenFull == "deny"
-	if cfg.Sink, err = f.openSink(stdout); err != nil {
+	if cfg.Sink, err = f.openReloadingSink(stdout, log); err != nil {
 		return cfg, fmt.Errorf("--usage-sink: %w", err)
 	}
 	if err := cfg.Validate(); err != nil {
@@ -136,6 +144,19 @@ func (f *meteringFlags) open(
 	}, nil
 }
 
+// certificates returns the client certificate, if there is one.
+func (f *meteringFlags) certificates() ([]tls.Certificate, error) {
+	if f.cert == "" {
+		return nil, nil
+	}
+	texts, err := keyfiles.Read(f.cert, cmp.Or(f.key, f.cert))
+	if err != nil {
+		return nil, err
+	}
+	cert, err := tls.X509KeyPair(keyfiles.PEM(texts[0]), keyfiles.PEM(texts[1]))
+	return []tls.Certificate{cert}, err
+}
+
 // openSink returns the sink that --usage-sink selects, or nil for the meter's default.
 func (f *meteringFlags) openSink(stdout io.Writer) (meter.Sink, error) {
 	roots, err := cli.ReadCABundle("usage-ca", f.ca)
@@ -162,10 +183,13 @@ func (f *meteringFlags) openSink(stdout io.Writer) (meter.Sink, error) {
 		cfg.Password = cmp.Or(token, cfg.Password)
 		if cfg.TLS != nil {
 			cfg.TLS.RootCAs = roots
+			if cfg.TLS.Certificates, err = f.certificates(); err != nil {
+				return nil, fmt.Errorf("--usage-cert and --usage-key: %w", err)
+			}
 		}
 		return kafka.New(cfg)
 	case f.sink == "stdout":
-		return meter.Writer{To: stdout}, nil
+		return meter.Writer{To: &lineWriter{to: stdout}}, nil
 	case f.sink == "file":
 		return nil, nil
 	case kind == "file" && rest != "":

@@ -24,7 +24,7 @@ type Config struct {
 	// Brokers are the seed brokers, each as HOST:PORT.
 	Brokers []string
 	Topic   string
-	// TLS is nil for unencrypted connections.
+	// TLS is nil for unencrypted connections. Set its Certificates for mutual TLS.
 	TLS *tls.Config
 	// User and Password are the SASL credentials. SASL is off if User is empty. Mechanism is
 	// "plain" (the default), "scram-sha-256" or "scram-sha-512".
@@ -71,8 +71,8 @@ func ParseURL(text string) (cfg Config, err error) {
 
 // Sink is a meter.Sink that produces to Kafka. Create one with New.
 type Sink struct {
-	client *kgo.Client
-	state  triage.State
+	session *session
+	state   triage.State
 	// inFlight has the unconfirmed records, by event ID. An idempotent producer cannot cancel a
 	// record, so after a timeout the next Send waits for it instead of producing it again.
 	inFlight map[string]*outcome
@@ -102,6 +102,8 @@ func New(cfg Config) (*Sink, error) {
 		options = append(options, kgo.DialTLSConfig(cfg.TLS))
 	}
 	switch mechanism := strings.ToLower(cmp.Or(cfg.Mechanism, "plain")); {
+	case strings.HasPrefix(mechanism, "oauth"):
+		return nil, errors.New("OAuth is not supported: use a client certificate, or SASL with a password")
 	case cfg.User == "" && cfg.Mechanism+cfg.Password != "":
 		return nil, errors.New("SASL needs a user")
 	case cfg.User == "":
@@ -114,22 +116,22 @@ func New(cfg Config) (*Sink, error) {
 	default:
 		return nil, fmt.Errorf("the SASL mechanism is %q, want plain, scram-sha-256 or scram-sha-512", cfg.Mechanism)
 	}
-	client, err := kgo.NewClient(options...)
-	if err != nil {
+	s := &Sink{session: &session{options: options}, inFlight: make(map[string]*outcome)}
+	if _, err := s.session.open(); err != nil {
 		return nil, err
 	}
-	return &Sink{client: client, inFlight: make(map[string]*outcome)}, nil
+	return s, nil
 }
 
 // Close closes the connections.
-func (s *Sink) Close() { s.client.Close() }
+func (s *Sink) Close() { s.session.close() }
 
 var headers = []kgo.RecordHeader{{Key: "content-type", Value: []byte("application/cloudevents+json; charset=UTF-8")}}
 
 // Send implements meter.Sink.
 func (s *Sink) Send(ctx context.Context, events []meter.Event) ([]meter.Refusal, error) {
 	if len(s.inFlight) == 0 {
-		if err := s.client.Ping(ctx); err != nil { // a producer would retry forever and hide the cause
+		if err := s.session.ping(ctx); err != nil { // a producer would retry forever and hide the cause
 			return nil, err
 		}
 	}
@@ -142,12 +144,16 @@ func (s *Sink) Send(ctx context.Context, events []meter.Event) ([]meter.Refusal,
 // error to a single event, because one invalid record fails all that are buffered for its
 // partition.
 func (s *Sink) produce(ctx context.Context, events []meter.Event) (map[int]triage.Answer, *triage.Answer) {
+	client, err := s.session.open()
+	if err != nil {
+		return nil, &triage.Answer{Err: err}
+	}
 	for _, e := range events {
 		if s.inFlight[e.ID] == nil {
 			o := &outcome{done: make(chan struct{})}
 			s.inFlight[e.ID] = o
 			record := &kgo.Record{Key: []byte(e.Subject), Value: e.JSON, Headers: headers}
-			s.client.Produce(context.Background(), record, func(_ *kgo.Record, err error) {
+			client.Produce(context.Background(), record, func(_ *kgo.Record, err error) {
 				o.err = err
 				close(o.done)
 			})
@@ -161,7 +167,8 @@ func (s *Sink) produce(ctx context.Context, events []meter.Event) (map[int]triag
 		}
 		select {
 		case <-ctx.Done():
-			return each, &triage.Answer{Err: fmt.Errorf("the brokers have not confirmed the events: %w", ctx.Err())}
+			err := fmt.Errorf("the brokers have not confirmed the events: %w", ctx.Err())
+			return each, &triage.Answer{Err: client.failures.explain(err)}
 		case <-o.done:
 		}
 		delete(s.inFlight, e.ID)
@@ -170,6 +177,10 @@ func (s *Sink) produce(ctx context.Context, events []meter.Event) (map[int]triag
 		} else if rest.Kind != triage.Unavailable {
 			rest = classify(o.err)
 		}
+	}
+	if rest.Kind == triage.Unavailable || rest.Kind == triage.Failed {
+		rest.Err = client.failures.explain(rest.Err)
+		s.session.reset()
 	}
 	return each, &rest
 }
