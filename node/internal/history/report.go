@@ -65,23 +65,27 @@ func (s *Service) Report(ctx context.Context, in overview.HistoryQuery) (r overv
 	if err := s.checkPolicy(q.Policy, c); err != nil {
 		return r, err
 	}
+	var scheme *totals.Scheme
 	if in.ForSubject {
 		p, err := s.policies().Policy(q.Policy)
 		if err != nil {
 			return r, err
 		}
-		d = c.sinceScheme(schemeOf(p), d)
+		scheme = new(schemeOf(p))
+		d = c.sinceScheme(*scheme, d)
 	}
-	find := s.rows
+	var rows []overview.HistoryRow
+	var skipped []overview.HistoryGap
 	if in.Unusual {
-		find = s.unusualRows
+		rows, skipped, err = s.unusualRows(ctx, q, d, c, scheme)
+	} else {
+		rows, err = s.rows(ctx, q, d, c)
 	}
-	rows, err := find(ctx, q, d, c)
 	if err != nil {
 		return r, err
 	}
 	r = overview.UsageHistory{
-		Policy: q.Policy, From: d.From, Until: d.Until, Rows: rows, Missing: c.missing(q.Policy, d),
+		Policy: q.Policy, From: d.From, Until: d.Until, Rows: rows, Missing: append(c.missing(q.Policy, d), skipped...),
 	}
 	slices.SortFunc(r.Rows, func(a, b overview.HistoryRow) int {
 		return cmp.Or(cmp.Compare(a.Day, b.Day), cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Model, b.Model))

@@ -3,8 +3,11 @@ package history
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -42,22 +45,54 @@ func (d days) withBaseline() days {
 	return days{totals.Day(dateOf(d.From).AddDate(0, 0, -unusual.BaselineDays)), d.Until}
 }
 
-// unusualRows returns the unusual usage in some days. c includes their baseline.
-func (s *Service) unusualRows(ctx context.Context, q totals.Query, d days, c catalog) ([]overview.HistoryRow, error) {
+// olderTimeout bounds the time that one report spends on the history before its baseline. A wave of new
+// customers, who have none, must not make the whole report fail.
+const olderTimeout = 8 * time.Second
+
+// unusualRows returns the unusual usage in some days, and the days on which some customers were skipped.
+// c includes the baseline. With forSubject, older days under another scheme are ignored.
+func (s *Service) unusualRows(
+	ctx context.Context, q totals.Query, d days, c catalog, forSubject *totals.Scheme,
+) (rows []overview.HistoryRow, skipped []overview.HistoryGap, _ error) {
 	read := func(from, until time.Time, subject string) (totals.Sums, error) {
 		part := q
 		part.Subject = subject
 		return s.sum(ctx, part, days{totals.Day(from), totals.Day(until)}, c)
 	}
-	rows := []overview.HistoryRow{}
-	for day := dateOf(d.From); day.Before(dateOf(d.Until)); day = day.AddDate(0, 0, 1) {
-		found, err := unusual.Find(read, day, q.Subject)
-		if err != nil {
-			return nil, err
+	listAll := sync.OnceValue(func() catalog {
+		reachable := slices.DeleteFunc(slices.Clone(s.cl.Others()), func(node string) bool { return c.errs[node] != nil })
+		return s.listWith(ctx, listRequest{days: allDays, ForCopies: true}, reachable)
+	})
+	var left time.Duration
+	older := func(from, until time.Time, subject string) (totals.Sums, error) {
+		if left <= 0 {
+			return nil, unusual.ErrOutOfTime
+		}
+		all := listAll()
+		begun := s.cl.Elapsed()
+		defer func() { left -= s.cl.Elapsed() - begun }()
+		span := days{totals.Day(from), totals.Day(until)}
+		if forSubject != nil {
+			span = all.sinceScheme(*forSubject, span)
+		}
+		part := q
+		part.Subject = subject
+		return s.sum(ctx, part, span, all)
+	}
+	rows = []overview.HistoryRow{}
+	count := dateOf(d.Until).Sub(dateOf(d.From)) / (24 * time.Hour)
+	for day := d.From; day < d.Until; day = totals.NextDay(day) {
+		left = olderTimeout / count
+		found, err := unusual.Find(read, older, dateOf(day), q.Subject)
+		if errors.Is(err, unusual.ErrOutOfTime) {
+			skipped = append(skipped,
+				overview.HistoryGap{Node: s.cl.Name, Reason: err.Error(), From: day, Until: totals.NextDay(day)})
+		} else if err != nil {
+			return nil, nil, err
 		}
 		rows = append(rows, found...)
 	}
-	return rows, nil
+	return rows, joinGaps(skipped), nil
 }
 
 const (

@@ -1,6 +1,8 @@
 package unusual
 
 import (
+	"cmp"
+	"errors"
 	"maps"
 	"math/big"
 	"slices"
@@ -17,8 +19,10 @@ const (
 	BaselineDays = 14
 	// factor is how many times a busy day's usage is still usual.
 	factor = 5
-	// A customer with fewer than minDays days of usage is new.
+	// With usage on fewer than minDays of those days, older ones are added. A customer without any is new.
 	minDays = 3
+	// nearDays of the older history are read first, which is enough for most customers.
+	nearDays = 60
 	// From robustDays days of usage, the busiest is ignored, so that one spike does not hide the next.
 	robustDays = 7
 	// Up to maxLookups customers are looked up one by one, instead of scanning a whole day.
@@ -28,6 +32,9 @@ const (
 // A Source returns the usage in a range of days, by day and subject. until is exclusive. An empty
 // subject selects all.
 type Source func(from, until time.Time, subject string) (totals.Sums, error)
+
+// ErrOutOfTime is returned by the Source of older history to end the search early.
+var ErrOutOfTime = errors.New("time ran out before the smallest of the new and idle customers were compared")
 
 // floorOf returns the daily amount, in billionths, below which a customer is too small to be reported.
 func floorOf(unit string) *big.Int {
@@ -46,6 +53,8 @@ type candidate struct {
 	usage totals.Amounts
 	peaks map[string][2]*big.Int // the two busiest days so far, in each unit that still stands out
 	days  int                    // with any usage
+	isOld bool                   // has usage before the last BaselineDays
+	size  int64                  // the usage, in multiples of its floor
 }
 
 // newCandidate returns nil for a tiny customer. Usage that has a price is judged by that alone.
@@ -55,6 +64,7 @@ func newCandidate(usage totals.Amounts) *candidate {
 	for unit, amount := range usage {
 		if (unit == policy.Price || !isPriced) && amount.Cmp(floorOf(unit)) >= 0 {
 			c.peaks[unit] = [2]*big.Int{new(big.Int), new(big.Int)}
+			c.size = max(c.size, new(big.Int).Quo(amount, floorOf(unit)).Int64())
 		}
 	}
 	if len(c.peaks) == 0 {
@@ -84,6 +94,26 @@ func (c *candidate) compare(earlier totals.Amounts) {
 	}
 }
 
+// compareOlder adds the customer's latest active days before until, if there are too few after it.
+func (c *candidate) compareOlder(read Source, until time.Time, subject string) error {
+	for _, from := range []time.Time{until.AddDate(0, 0, -nearDays), {}} {
+		if c.days >= minDays || len(c.peaks) == 0 {
+			break
+		}
+		sums, err := read(from, until, subject)
+		if err != nil {
+			return err
+		}
+		latest := slices.SortedFunc(maps.Keys(sums), func(a, b totals.Group) int { return cmp.Compare(b.Day, a.Day) })
+		for _, g := range latest[:min(len(latest), BaselineDays-c.days)] {
+			c.compare(sums[g])
+			c.isOld = true
+		}
+		until = from
+	}
+	return nil
+}
+
 // usual returns a busy day's amount in the units that stand out. A unit without earlier usage does not,
 // or adding prices to a policy would report everybody.
 func (c *candidate) usual() totals.Amounts {
@@ -93,16 +123,18 @@ func (c *candidate) usual() totals.Amounts {
 		if c.days >= robustDays {
 			busy = peaks[1]
 		}
-		if c.days >= minDays && busy.Sign() > 0 && c.exceeds(unit, busy) {
+		if (c.days >= minDays || c.isOld) && busy.Sign() > 0 && c.exceeds(unit, busy) {
 			usual[unit] = busy
 		}
 	}
 	return usual
 }
 
-// Find returns the customers whose usage on a day is unusual, sorted by name. An empty subject selects all.
+// Find returns the customers whose usage on a day is unusual, largest first. An empty subject selects all.
 // Two ordinary days rule a customer out, so it rarely scans more than a few days.
-func Find(read Source, day time.Time, subject string) (rows []overview.HistoryRow, err error) {
+//
+// older reads what precedes the last BaselineDays. If it runs out of time, Find returns both rows and ErrOutOfTime.
+func Find(read, older Source, day time.Time, subject string) (rows []overview.HistoryRow, err error) {
 	sums, err := read(day, day.AddDate(0, 0, 1), subject)
 	if err != nil {
 		return nil, err
@@ -130,18 +162,27 @@ func Find(read Source, day time.Time, subject string) (rows []overview.HistoryRo
 		}
 		maps.DeleteFunc(candidates, func(_ string, c *candidate) bool { return len(c.peaks) == 0 })
 	}
-	for _, name := range slices.Sorted(maps.Keys(candidates)) {
+	largestFirst := func(a, b string) int {
+		return cmp.Or(cmp.Compare(candidates[b].size, candidates[a].size), cmp.Compare(a, b))
+	}
+	var incomplete error
+	for _, name := range slices.SortedFunc(maps.Keys(candidates), largestFirst) {
 		if until.After(first) {
 			if err := compare(first, until, name); err != nil {
 				return nil, err
 			}
 		}
 		c := candidates[name]
+		if err := c.compareOlder(older, first, name); errors.Is(err, ErrOutOfTime) {
+			incomplete = err
+		} else if err != nil {
+			return nil, err
+		}
 		if usual := c.usual(); len(usual) > 0 {
 			rows = append(rows, overview.HistoryRow{
 				Day: totals.Day(day), Subject: name, Usage: c.usage.Decimals(), Usual: usual.Decimals(),
 			})
 		}
 	}
-	return rows, nil
+	return rows, incomplete
 }

@@ -1,6 +1,7 @@
 package unusual
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 func TestFind(t *testing.T) {
 	// days lists today first, and "-" for a day without usage.
 	type customer struct{ unit, days, usual string }
+	idle := func(days int) string { return strings.Repeat(" - ", days) }
 	customers := map[string]customer{
 		"leak":                 {"price", "400 10 12 9", "12"},
 		"second day of a leak": {"price", "400 300 10 12 9 9 9 9", "12"},
@@ -26,7 +28,12 @@ func TestFind(t *testing.T) {
 		"weekly job":           {"price", "400 1 1 1 1 1 1 390 1 1 1 1 1 1 410", ""},
 		"prices are new":       {"price", "400 0 0 0", ""},
 		"refunds":              {"price", "400 -1 -2 -3", ""},
-		"back after weeks":     {"price", "400 - - - - - - - - - - - - - - 1 1 1", ""},
+		"back after weeks":     {"price", "400 - - - - - - - - - - - - - - 1 1 1", "1"},
+		"once, a year ago":     {"price", "400" + idle(365) + "2", "2"},
+		"weekly user":          {"price", "400" + strings.Repeat(idle(6)+"3", 3), "3"},
+		"monthly job":          {"price", "400" + strings.Repeat(idle(29)+"390", 3), ""},
+		"idle, second day":     {"price", "400 300" + idle(21) + "1 1 1 1 1 1", "1"},
+		"large long ago":       {"price", "400" + idle(21) + strings.Repeat("1 ", 14) + "400 400", "1"},
 	}
 	today := time.Date(2027, 3, 2, 0, 0, 0, 0, time.UTC)
 	scans := 0
@@ -56,7 +63,7 @@ func TestFind(t *testing.T) {
 			customers[fmt.Sprint(i)] = customer{"price", crowd.days, ""}
 		}
 		scans = 0
-		rows, err := Find(read, today, "")
+		rows, err := Find(read, read, today, "")
 		if err != nil || scans != crowd.scans {
 			t.Errorf("beside %q: %d scans, want %d; %v", crowd.days, scans, crowd.scans, err)
 		}
@@ -69,5 +76,18 @@ func TestFind(t *testing.T) {
 				t.Errorf("%s, beside %q: got usual %q, want %q", name, crowd.days, got[name], c.usual)
 			}
 		}
+	}
+
+	customers["very large"] = customer{"price", "9000" + idle(21) + "1 1 1", "1"}
+	lookups := 0
+	rows, err := Find(read, func(from, until time.Time, subject string) (totals.Sums, error) {
+		lookups++
+		if lookups > 1 {
+			return nil, ErrOutOfTime
+		}
+		return read(from, until, subject)
+	}, today, "")
+	if !errors.Is(err, ErrOutOfTime) || len(rows) != 5 || rows[0].Subject != "very large" {
+		t.Errorf("with time for one lookup: %v, %v; want the largest idle customer and the four active ones", rows, err)
 	}
 }
