@@ -55,6 +55,26 @@ policies:
 	})
 }
 
+func TestOverviewOfZeroLimit(t *testing.T) {
+	explaining(t, "policies: {api: {key: [tenant], limits: {requests: {credits: 0}}}}", func(t *testing.T, nodes []*Node) {
+		started := time.Now()
+		time.Sleep(time.Minute)
+		for i := range 12 {
+			check(t, nodes[i%3], policy.Request{Policy: "api", Key: fmt.Sprint("customer-", i%2)})
+		}
+		o, err := nodes[0].Overview(ctx, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if o.Limits[0].Keys != [11]int{10: 2} || !strings.Contains(o.Fullness.Headline, "is exhausted for customer-") {
+			t.Errorf("keys %v, %q; want two exhausted customers", o.Limits[0].Keys, o.Fullness.Headline)
+		}
+		if since := o.History.CompleteSince; since.IsZero() || since.After(started) {
+			t.Errorf("the history is complete since %v, but the nodes ran at %v", since, started)
+		}
+	})
+}
+
 // TestWhyOfHotKey: a sample of the takes gives their shares.
 func TestWhyOfHotKey(t *testing.T) {
 	n := start(t, Config{KeepDenials: time.Hour, Policies: set(t, "policies: {api: {key: [tenant], limits: [{rate: 1/d, burst: 20000}]}}")})

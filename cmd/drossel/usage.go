@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -60,18 +61,23 @@ drossel meter verify instead.`,
 }
 
 func printUsage(out io.Writer, u node.KeyUsage) error {
-	if len(u.Limits) == 0 && !u.PausedUntil.IsZero() {
+	limits := slices.Clone(u.Limits)
+	for _, l := range u.ShadowLimits {
+		l.Name += " (shadow)"
+		limits = append(limits, l)
+	}
+	if len(limits) == 0 && !u.PausedUntil.IsZero() {
 		_, err := fmt.Fprintf(out, "the key has an inline limit, and is paused until %s UTC; drossel reset --inline lifts the pause\n",
 			u.PausedUntil.UTC().Format(time.DateTime))
 		return err
 	}
-	if len(u.Limits) == 0 {
-		_, err := fmt.Fprintln(out, "this key is unlimited, so its usage is not counted")
+	if len(limits) == 0 {
+		_, err := fmt.Fprintln(out, "this key is unlimited, so its usage is not counted; concurrency limits are not shown")
 		return err
 	}
 	t := newTable(out)
 	fmt.Fprintln(t, "LIMIT\tUNIT\tUSED\tINCLUDED\tOVERAGE\tRENEWS")
-	for _, l := range u.Limits {
+	for _, l := range limits {
 		overage, renews := "-", "-"
 		if l.MaxOverage != "0" {
 			overage = fmt.Sprintf("%s of %s", l.Overage, l.MaxOverage)

@@ -76,6 +76,9 @@ type History struct {
 	// that it denied.
 	ByRule       []float64 `json:"by_rule"`
 	DeniedByRule []float64 `json:"denied_by_rule"`
+	// CompleteSince is when the newest node started. A node's history ends with its process, so earlier
+	// rates may be too low, and 0 may mean that there is no data.
+	CompleteSince time.Time `json:"complete_since,omitzero"`
 }
 
 // Limit is one limit of a policy.

@@ -7,11 +7,13 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// KeyUsage is how much one key has used of each of its limits. Limits is empty if the key is unlimited.
+// KeyUsage is how much one key has used of each of its limits. Limits is empty if none is enforced.
 type KeyUsage struct {
 	Policy string       `json:"policy"`
 	Key    string       `json:"key"`
 	Limits []LimitUsage `json:"limits"`
+	// ShadowLimits are the limits in shadow mode, which count but never deny.
+	ShadowLimits []LimitUsage `json:"shadow_limits,omitempty"`
 	// Assumptions says what the report had to assume because the query lacks an attribute, such as the
 	// tier. The key's requests may get other limits than those shown.
 	Assumptions []string `json:"assumptions,omitempty"`

@@ -65,7 +65,12 @@ func TestDashboard(t *testing.T) {
 	b.fits("overview")
 	b.focus(".chart")
 	b.press("Home", "")
-	b.shows("0 admitted, 0 denied")
+	b.shows(": no data", "all nodes since ")
+	if path := b.eval("document.querySelector('.chart path').getAttribute('d')"); strings.Count(path, "h1") > 90 {
+		t.Errorf("the chart has a line before the nodes started: %s", path)
+	}
+	b.press("End", "")
+	b.shows(" denied per second")
 
 	b.press("/", "/")
 	b.enter("wrenwood") // which looks like an ID

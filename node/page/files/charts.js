@@ -17,12 +17,18 @@ function roundUp(n) {
   return power * [1, 2, 4, 6, 8, 10].find(factor => factor * power >= n);
 }
 
+// A series starts with null for each step without data.
+const unknownSteps = values => values.lastIndexOf(null) + 1;
+
+const dataStart = values => toPercent(unknownSteps(values) / values.length);
+
 function area(values, top, kind, y, height) {
-  const outline = values.map(v => `V${(100 - (100 * v) / top).toFixed(1)}h1`).join('');
+  const start = unknownSteps(values);
+  const outline = values.slice(start).map(v => `V${(100 - (100 * v) / top).toFixed(1)}h1`).join('');
   return svg(
     'svg',
     {y, height, viewBox: `0 0 ${values.length} 100`, preserveAspectRatio: 'none'},
-    svg('path', {class: kind, d: `M0 100${outline}V100`}),
+    svg('path', {class: kind, d: `M${start} 100${outline}V100`}),
   );
 }
 
@@ -31,11 +37,13 @@ function panel({name, kind, values, height}, y) {
   const grid = [0, 0.5, 1].map(part => {
     const at = y + height * (1 - part);
     return [
-      svg('line', {x2: '100%', y1: at, y2: at}),
+      svg('line', {x1: dataStart(values), x2: '100%', y1: at, y2: at}),
       svg('text', {x: -8, y: at + 4, 'text-anchor': 'end'}, compact(top * part)),
     ];
   });
   return [
+    svg('rect', {class: 'track', y, height, width: dataStart(values)}),
+    unknownSteps(values) > values.length / 4 && svg('text', {x: 8, y: y + height / 2 + 4}, 'No data'),
     grid,
     area(values, top, kind, y, height),
     svg('text', {y: y - 7, class: kind === 'denied' ? 'red' : 'strong'}, name),
@@ -70,7 +78,8 @@ export function timeChart(from, panels, mark) {
     );
   if (cursor.at !== null) shapes.push(verticalLine((at + 0.5) / steps));
   const description = panels.map(p => `${p.name}: at most ${rate(Math.max(...p.values))} per second.`).join(' ');
-  const readout = panels.map(p => `${rate(p.values[at])} ${p.name.toLowerCase()}`).join(', ');
+  const rates = () => panels.map(p => `${rate(p.values[at])} ${p.name.toLowerCase()}`).join(', ');
+  const readout = panels[0].values[at] === null ? 'no data' : `${rates()} per second`;
   return h(
     'div',
     {
@@ -84,7 +93,7 @@ export function timeChart(from, panels, mark) {
     h(
       'small',
       {'aria-live': cursor.at === null ? 'off' : 'polite'},
-      `${clock(from + at * step)}: ${readout} per second`,
+      `${clock(from + at * step)}: ${readout}`,
     ),
   );
 }
@@ -115,7 +124,7 @@ export function sparkline(values) {
   return svg(
     'svg',
     {width: 120, height: 27, role: 'img', 'aria-label': `At most ${rate(top)} denials per second`},
-    svg('line', {x2: 120, y1: 26.5, y2: 26.5}),
+    svg('line', {x1: dataStart(values), x2: 120, y1: 26.5, y2: 26.5}),
     top > 0 && area(values, top, 'denied', 0, 26),
   );
 }

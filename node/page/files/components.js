@@ -89,21 +89,33 @@ function stableOrder(o, list, name) {
   return [...rows].sort((a, b) => order.indexOf(name(a)) - order.indexOf(name(b)));
 }
 
+const historyStart = o => (Math.floor(Date.parse(o.time) / step) + 1 - o.history.admitted.length) * step;
+
+// withoutUnknown replaces the start of a series over the last 30 minutes with null, as far as it may have been lost
+// in a restart.
+function withoutUnknown(o, values) {
+  const {admitted, denied, complete_since} = o.history;
+  const complete = Math.min(Math.floor((Date.parse(complete_since) - historyStart(o)) / step) || 0, admitted.length - 1);
+  const known = admitted.findIndex((n, i) => i >= complete || n + denied[i] > 0);
+  return values.map((v, i) => ((i + 1) * admitted.length > known * values.length ? v : null));
+}
+
 export function checks(o) {
-  const {admitted, denied, by_rule} = o.history;
+  const {admitted, denied, by_rule, complete_since} = o.history;
   const unreachable = o.nodes.find(isUnreachable);
   const panels = [
     {name: 'Admitted', kind: 'admitted', values: admitted, height: 110},
     {name: 'Denied', kind: 'denied', values: denied, height: 64},
   ];
   if (sum(by_rule) > 0) panels.push({name: 'Decided by a fallback', kind: 'strong', values: by_rule, height: 36});
-  const from = (Math.floor(Date.parse(o.time) / step) + 1 - admitted.length) * step;
+  const from = historyStart(o);
+  const since = Date.parse(complete_since) > from ? ` since ${clock(complete_since)}` : '';
   return section(
     'Checks per second',
-    `last 30 minutes, ${o.nodes.some(n => n.error) ? 'reachable nodes' : 'all nodes'}`,
+    `last 30 minutes, ${o.nodes.some(n => n.error) ? 'reachable nodes' : 'all nodes'}${since}`,
     timeChart(
       from,
-      panels,
+      panels.map(p => ({...p, values: withoutUnknown(o, p.values)})),
       unreachable?.heard && {time: unreachable.heard, text: `${unreachable.name} ${unreachable.state}`},
     ),
   );
@@ -158,7 +170,7 @@ export function limits(o) {
             l => !l.strict && h('span', {class: l.keys[10] > 0 && !l.shadow && 'red'}, number(l.keys[10])),
           ],
           ['Top key', 'wide', topKey],
-          ['Denied, 30 min', 'wide', l => sparkline(l.minutes ?? [])],
+          ['Denied, 30 min', 'wide', l => sparkline(withoutUnknown(o, l.minutes ?? Array(30).fill(0)))],
           ['Denied', 'number', l => (l.shadow ? inShadow(`${rate(l.shadow_denied ?? 0)}/s`) : `${rate(l.denied)}/s`)],
         ],
       ),

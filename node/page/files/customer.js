@@ -12,11 +12,13 @@ const moment = time => `${date(time)} ${clock(time)} UTC`;
 
 export const isRegistered = c => c.has_record || c.keys.length > 0;
 
+const allLimits = u => [...u.limits, ...(u.shadow_limits ?? []).map(l => ({...l, shadow: true}))];
+
 // isKnown reports whether the cluster has any trace of a customer. The node returns a view for every name.
 export const isKnown = c =>
   isRegistered(c) ||
   c.overrides.length + c.denials.length > 0 ||
-  c.usage.some(u => u.banned_until || u.limits.some(l => l.used > 0)) ||
+  c.usage.some(u => u.banned_until || allLimits(u).some(l => l.used > 0)) ||
   c.history?.some(report => report.rows.length > 0);
 
 // status returns the end of the headline, and whether it is an alarm.
@@ -94,17 +96,19 @@ function limits(c, u, hide) {
     ['Limits of ', policyLink(u.policy)],
     !hide && readable(u.key) !== c.id && h('bdi', {}, readable(u.key)),
     u.banned_until && h('p', {class: 'alarm'}, `Banned until ${moment(u.banned_until)}.`),
-    u.limits.length === 0 && note('Unlimited.'),
-    u.limits.map(l => {
+    allLimits(u).length === 0 && note('Unlimited.'),
+    allLimits(u).map(l => {
       const [used, limit] = l.credits ? [l.credits.used, l.credits.granted] : [l.used, l.limit];
       const facts = [
+        l.shadow && 'in shadow mode',
         l.credits && `balance ${number(l.credits.balance)}`,
         l.max_overage > 0 && `overage ${number(l.overage)} of ${number(l.max_overage)}`,
         l.renews && `renews ${moment(l.renews)}`,
       ];
+      const kind = l.remaining > 0 || l.shadow ? 'plain' : 'denied';
       const share = Math.min(1, used / limit || 0);
       return [
-        bar(l.name || u.policy, `${number(used)} of ${amount(limit, l.unit)}`, [share], l.remaining > 0 ? 'plain' : 'denied'),
+        bar(l.name || u.policy, `${number(used)} of ${amount(limit, l.unit)}`, [share], kind),
         h('small', {}, facts.filter(Boolean).join(', ')),
       ];
     }),

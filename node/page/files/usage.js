@@ -70,7 +70,7 @@ function unusual(rows, hide) {
   const customer = r => [h('a', {href: customerURL(r.subject)}, shownName(r.subject, hide)), h('small', {}, r.day)];
   return section(
     'Unusual usage',
-    'over five times a busy day of the two weeks before',
+    'over five times one of their recent busy days',
     table(
       rows.flatMap(r => Object.keys(r.usual).map(unit => ({...r, unit}))),
       [

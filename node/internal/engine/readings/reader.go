@@ -98,6 +98,12 @@ type Report struct {
 	// Plan has the key's limits after its override. It is nil if the key is unlimited.
 	Plan   *rules.Plan
 	Limits []bucket.Reading
+	// Shadow has the limits in shadow mode, which overrides do not change. Its Err does not fail the report.
+	Shadow struct {
+		Plan   *rules.Plan
+		Limits []bucket.Reading
+		Err    error
+	}
 	// Override is the stored text of the key's override.
 	Override string
 	// Ban is the rest of the key's ban, or 0.

@@ -41,6 +41,9 @@ type Key struct {
 	overview.Key
 	ID     bucket.ID
 	Latest time.Time `json:",omitzero"` // the time of its latest denial
+	// ZeroLimit is set if the key is being denied by a limit of 0, such as a balance that never had credits.
+	// It has no usage, so its owner does not count it.
+	ZeroLimit bool `json:",omitempty"`
 }
 
 // The sizes of an overview's lists. Each node reports more than is shown, because the cluster's top
@@ -92,6 +95,9 @@ func Merge(o *overview.Overview, reports []*Report) []Key {
 		add(&h.Denied, r.History.Denied)
 		add(&h.ByRule, r.History.ByRule)
 		add(&h.DeniedByRule, r.History.DeniedByRule)
+		if r.History.CompleteSince.After(h.CompleteSince) {
+			h.CompleteSince = r.History.CompleteSince
+		}
 		for _, l := range r.Limits {
 			if sum := limits[Name{l.Policy, l.Name}]; sum != nil {
 				addLimit(sum, &l)
@@ -144,7 +150,11 @@ func mergeInline(reports []*Report, keys []Key) (all []overview.Limit) {
 func countDeniedAsFull(l *overview.Limit, keys []Key) {
 	missing := -l.Full()
 	for _, k := range keys {
-		if k.Limit == l.Name && k.Used == 1 {
+		switch {
+		case k.Limit != l.Name, k.Used != 1:
+		case k.ZeroLimit && !l.Inline: // mergeInline has counted those
+			l.Keys[10]++
+		default:
 			missing++
 		}
 	}
