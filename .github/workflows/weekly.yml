@@ -53,6 +53,8 @@ jobs:
         uses: mamba-org/setup-micromamba@v2 # for the programs that Debian lacks
         with:
           init-shell: none
+      - if: matrix.stages == 'interop'
+        run: apt-get update && apt-get install -y --no-install-recommends maven default-jdk-headless
       - name: Trust the checkout, which another user owns
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: test/run --all --stage ${{ matrix.stages }}

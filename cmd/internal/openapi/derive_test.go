@@ -39,6 +39,7 @@ type schemas struct {
 // A typeDoc has what reflection cannot tell about a struct.
 type typeDoc struct {
 	Name   string // of the schema; the default is that of the type
+	Title  string // its name in earlier releases, which some generators then keep
 	About  string
 	Fields map[string]string // descriptions by JSON name
 }
@@ -115,6 +116,9 @@ func (d *deriver) component(typ reflect.Type) object {
 	name := cmp.Or(doc.Name, typ.Name())
 	if d.all[name] == nil {
 		s := object{"type": "object", "description": doc.About, "properties": object{}, "required": []any{}}
+		if doc.Title != "" {
+			s["title"] = doc.Title
+		}
 		d.all[name], d.types[name] = s, typ
 		d.addFields(s, typ)
 	}

@@ -324,7 +324,7 @@ operations:
     tag: Overrides
     summary: Set the override of a key
     parameters: [*policy, *key, *reason]
-    body: Override
+    body: KeyOverride
     returns: KeyResult
     errors: [400, 404, 413]
   DELETE /v1/limits/{policy}/{key}: &removeOverride

@@ -128,6 +128,9 @@ written:
     description: Why a queue, a protected backend or a breaker denied the request.
     enum: [client_overloaded,
            wait_too_long, queue_full, kept_back, backend_full, backend_fails, breaker_by_hand, banned, out_of_credits, paused, unknown]
+    # In Go, the constants of all enumerations share a namespace, and DecidedBy has UNKNOWN.
+    x-enum-varnames: [CLIENT_OVERLOADED, WAIT_TOO_LONG, QUEUE_FULL, KEPT_BACK, BACKEND_FULL, BACKEND_FAILS,
+                      BREAKER_BY_HAND, BANNED, OUT_OF_CREDITS, PAUSED, UNKNOWN_REFUSAL]
   Decision:
     type: object
     description: The result of a check. The numbers are those of the limit that denied it, or is closest to doing so.
@@ -273,7 +276,8 @@ written:
       node: {type: string, description: The node that responded.}
       editions: {type: [array, "null"], items: {$ref: ~PolicyRevision}, description: Oldest first and without text.}
 
-  Override:
+  KeyOverride: # a class named Override would hide Java's annotation
+    title: Override
     type: object
     description: The limits of one key, in at most 2 KiB.
     additionalProperties: false
@@ -295,7 +299,7 @@ written:
         description: The override that follows at `expires_at`. In a request it replaces all that the key has.
   OverrideText:
     description: An override. It is a string if it was stored as YAML.
-    anyOf: [{$ref: ~Override}, {type: string}]
+    anyOf: [{$ref: ~KeyOverride}, {type: string}]
   StoredOverride:
     type: object
     required: [limits, number, owner]
@@ -333,7 +337,7 @@ written:
       policy: {type: string}
       key: {type: string, description: A key with one part. Use `parts` otherwise.}
       parts: {$ref: ~KeyParts}
-      limits: {anyOf: [{$ref: ~Override}, {type: "null"}], description: "`null` removes the override."}
+      limits: {anyOf: [{$ref: ~KeyOverride}, {type: "null"}], description: "`null` removes the override."}
       expires_at: {type: string, description: The same as `expires_at` in `limits`.}
   OverridesResponse:
     type: object
@@ -376,7 +380,7 @@ written:
   APIKeyPage:
     type: object
     required: [keys]
-    properties: {keys: {type: array, items: {$ref: ~APIKey}}, next: *next}
+    properties: {keys: {type: array, items: {$ref: ~CustomerAPIKey}}, next: *next}
   APIKeysRequest:
     type: object
     additionalProperties: false
@@ -416,7 +420,7 @@ written:
     x-extends: KeyResult
     required: [key]
     properties:
-      key: {$ref: ~APIKey}
+      key: {$ref: ~CustomerAPIKey}
       secret: {type: string, description: A generated key. It cannot be retrieved again.}
   RotateRequest:
     type: object
@@ -797,6 +801,8 @@ derived:
       shadow: &shadow The limit is in shadow mode and denies nothing.
 
   policy.APIKey:
+    name: CustomerAPIKey # generated Go clients have an APIKey of their own
+    title: APIKey
     about: An API key of a customer.
     fields:
       hash: The SHA-256 of the key in hex.
@@ -844,6 +850,7 @@ derived:
   overview.KeyUsage:
     about: The usage of one key.
     fields:
+      shadow_limits: The limits in shadow mode, which count but never deny.
       assumptions: What was assumed because the query has no value for an attribute.
       override_expires_at: When these limits end, if they come from a temporary override.
   overview.LimitUsage:
@@ -1061,7 +1068,10 @@ derived:
   overview.History:
     name: OverviewHistory
     about: Checks per second over time.
-    fields: {by_rule: Decided by a fallback., denied_by_rule: Denied by a fallback.}
+    fields:
+      by_rule: Decided by a fallback.
+      denied_by_rule: Denied by a fallback.
+      complete_since: When the newest node started. Earlier rates may be too low, and 0 may mean no data.
   overview.Limit:
     name: OverviewLimit
     about: The state of one limit across all keys.

@@ -83,6 +83,33 @@ func TestEnums(t *testing.T) {
 	}
 }
 
+// TestNamesForGenerators finds the known name conflicts of openapi-generator without running it, as
+// TestGeneratedClients in test/e2e does.
+func TestNamesForGenerators(t *testing.T) {
+	reserved := strings.Fields("Override Deprecated SuppressWarnings APIKey APIClient APIResponse BasicAuth Configuration")
+	constants := make(map[string]string)
+	for name, schema := range allSchemas(t) {
+		if slices.Contains(reserved, name) {
+			t.Errorf("generated Java or Go clients already use the name %s", name)
+		}
+		values, _ := schema["enum"].([]any)
+		names, _ := schema["x-enum-varnames"].([]any)
+		for i, value := range values {
+			constant := strings.ToUpper(value.(string))
+			if names != nil {
+				if i >= len(names) || !strings.HasPrefix(names[i].(string), constant) {
+					t.Fatalf("x-enum-varnames of %s does not match the value %s", name, value)
+				}
+				constant = names[i].(string)
+			}
+			if other := constants[constant]; other != "" {
+				t.Errorf("%s and %s both have the constant %s: set x-enum-varnames", name, other, constant)
+			}
+			constants[constant] = name
+		}
+	}
+}
+
 // TestNoDefaults keeps optional fields optional: openapi-typescript requires a property that has a default.
 func TestNoDefaults(t *testing.T) {
 	for name, schema := range allSchemas(t) {

@@ -1,0 +1,16 @@
+import org.openapitools.client.ApiClient;
+import org.openapitools.client.ApiException;
+import org.openapitools.client.api.ChecksApi;
+import org.openapitools.client.model.CheckRequest;
+import org.openapitools.client.model.Decision;
+
+/** Makes two checks with a client of openapi-generator. The arguments are a node's URL and a key. */
+public class GeneratedClient {
+    public static void main(String[] args) throws ApiException {
+        ChecksApi checks = new ChecksApi(new ApiClient().setBasePath(args[0]));
+        for (int i = 0; i < 2; i++) {
+            Decision d = checks.check(new CheckRequest().policy("api").key(args[1]).cost(2L));
+            System.out.println(d.getAllowed() + " " + d.getRemaining() + " " + d.getDecidedBy());
+        }
+    }
+}
