@@ -84,6 +84,34 @@ policies: {web: {when: {route: "/pages/*", method: GET, host: example.com}, key:
 	}
 }
 
+// TestGatewaysLimitMalformedRequests: a request that a gateway cannot describe to the node must not fail open.
+func TestGatewaysLimitMalformedRequests(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
+	service := newBackend(t)
+	d := start(t, "--policy", file(t, "limits.yaml", `
+version: 1
+policies: {web: {when: {route: "/pages/*"}, key: [route], limits: {requests: 1/d}}}`))
+	headers := []string{"X-API-Key: a\x01\r\n", "Authorization: \x7f\r\n", "X-API-Key: \xff\r\n"}
+	for i := range 10 {
+		headers = append(headers,
+			"X-API-Key: "+strings.Repeat("a", 13500+200*i)+"\r\n", strings.Repeat("X-API-Key: a\r\n", 90+i))
+	}
+	for name := range gateways {
+		t.Run(name, func(t *testing.T) {
+			at := runGatewayBehind(t, name, "", false, d, service.addr)
+			if status := rawStatus(t, "127.0.0.1", at, "/pages/"+name, ""); status != http.StatusOK {
+				t.Fatalf("the first request: status %d", status)
+			}
+			for _, header := range headers {
+				if status := rawStatus(t, "127.0.0.1", at, "/pages/"+name, header); status < http.StatusBadRequest {
+					t.Errorf("%.30q (%d bytes): status %d", header, len(header), status)
+				}
+			}
+		})
+	}
+}
+
 // runGatewayBehind is runAnyGateway with the gateway's own settings for a load balancer, if balanced is set.
 func runGatewayBehind(t *testing.T, name, source string, balanced bool, d *daemon, service string) string {
 	g, ok := gateways[name]

@@ -11,23 +11,39 @@ local function forwarded_for(lines, peer)
 	return table.concat(lines, ", ", 0):sub(-512):gsub("[^\t -~]", "?") .. ", " .. peer
 end
 
+-- Returns a status if the headers cannot be sent to a node. The call would fail, and the request pass without a limit.
+local function refusal(headers)
+	local lines, bytes = 0, 0
+	for _, values in pairs(headers) do
+		for _, value in pairs(values) do
+			if value:find("[\0-\8\10-\31\127]") then return 400 end
+			lines = lines + 1
+			bytes = bytes + #value
+		end
+	end
+	if lines > 20 or bytes > 14000 then return 431 end -- within the defaults of tune.http.maxhdr and tune.bufsize
+end
+
 local function drossel(txn)
 	local client = txn.http:req_get_headers()
 	local host = (txn.f:req_fhdr("host") or ""):gsub(":%d*$", "") -- without a port, which clients could vary
+	-- Set every header that the node reads, so that clients cannot spoof them.
+	local headers = {
+		["x-forwarded-for"] = {forwarded_for(client["x-forwarded-for"], txn.f:src())},
+		["x-forwarded-method"] = {txn.f:method()},
+		["x-forwarded-uri"] = {txn.f:pathq()},
+		["x-forwarded-host"] = {host},
+		["x-api-key"] = client["x-api-key"], -- if there are two, the node has to see both
+		["authorization"] = client["authorization"],
+	}
+	local status = refusal(headers)
+	if status then return txn:done(txn:reply{status = status}) end
+	headers["x-drossel-token"] = {token}
 	local res = core.httpclient():get{
 		url = "http://drossel/v1/auth?wait=0&identity=1", -- do not wait at a pacer: the proxy fails open after 0.3 s
 		dst = "abns@drossel", -- the proxy of that name in haproxy.cfg
 		timeout = timeout,
-		-- Set every header that the node reads, so that clients cannot spoof them.
-		headers = {
-			["x-forwarded-for"] = {forwarded_for(client["x-forwarded-for"], txn.f:src())},
-			["x-forwarded-method"] = {txn.f:method()},
-			["x-forwarded-uri"] = {txn.f:pathq()},
-			["x-forwarded-host"] = {host},
-			["x-drossel-token"] = {token},
-			["x-api-key"] = client["x-api-key"], -- if there are two, the node has to see both
-			["authorization"] = client["authorization"],
-		},
+		headers = headers,
 	}
 	for _, name in ipairs{"x-drossel-user", "x-drossel-tenant", "x-drossel-tier"} do
 		local values = res.headers and res.headers[name]
