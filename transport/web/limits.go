@@ -258,7 +258,7 @@ func decodeOverride(raw json.RawMessage) (k policy.KeyLimits, err error) {
 	switch {
 	case err != nil:
 		return k, fmt.Errorf("%w: %w", policy.ErrInvalid, err)
-	case in.policy == nil || in.key != nil && in.parts != nil || in.limits == nil:
+	case in.policy == nil || (in.key != nil && len(in.parts) > 0) || in.limits == nil:
 		return k, fmt.Errorf(`%w: want "policy", "key" or "parts", and "limits" (null removes the override)`,
 			policy.ErrInvalid)
 	}

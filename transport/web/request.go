@@ -158,7 +158,9 @@ func (c *checkBody) request() (policy.Request, error) {
 		}
 		req.Parts = []string{string(key)}
 	}
-	if c.parts != nil {
+	// Generated Java clients send an empty array for a field that is not set.
+	partsUnset := len(c.parts) == 0 && (req.Parts != nil || len(c.attributes) > 0)
+	if c.parts != nil && !partsUnset {
 		if req.Parts != nil {
 			return req, errors.New("parts cannot be combined with key or key_base64")
 		}

@@ -34,6 +34,8 @@ func TestDecodeCheck(t *testing.T) {
 		{`{"cost":3.0,"priority":-20E-1}`, policy.Request{Cost: 3, Priority: -2}},
 		{`{"cost":1e3,"costs":{"a":1.50e+2}}`, policy.Request{Cost: 1000, Costs: map[string]int64{"a": 150}}},
 		{`{"cost":7,"check_only":true}`, policy.Request{Cost: 7, CheckOnly: true}},
+		{`{"parts":[],"key":"a"}`, policy.Request{Parts: []string{"a"}}},
+		{`{"parts":[],"attributes":{"user":"a"}}`, policy.Request{Attributes: map[string]string{"user": "a"}}},
 		{`{"parts":["a",""]}`, policy.Request{Parts: []string{"a", ""}}},
 		{`{"cost":7,"refund":true}`, policy.Request{Cost: 7, Refund: true}},
 		{`{"refund":true,"ago":"12.5s"}`, policy.Request{Refund: true, Ago: 12500 * time.Millisecond}},

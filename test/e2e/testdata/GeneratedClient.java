@@ -8,8 +8,9 @@ import org.openapitools.client.model.Decision;
 public class GeneratedClient {
     public static void main(String[] args) throws ApiException {
         ChecksApi checks = new ChecksApi(new ApiClient().setBasePath(args[0]));
-        for (int i = 0; i < 2; i++) {
-            Decision d = checks.check(new CheckRequest().policy("api").key(args[1]).cost(2L));
+        CheckRequest[] requests = {new CheckRequest().key(args[1]), new CheckRequest().putAttributesItem("user", args[1])};
+        for (CheckRequest request : requests) {
+            Decision d = checks.check(request.policy("api").cost(2L));
             System.out.println(d.getAllowed() + " " + d.getRemaining() + " " + d.getDecidedBy());
         }
     }
