@@ -10,7 +10,7 @@ public class GeneratedClient {
         ChecksApi checks = new ChecksApi(new ApiClient().setBasePath(args[0]));
         CheckRequest[] requests = {new CheckRequest().key(args[1]), new CheckRequest().putAttributesItem("user", args[1])};
         for (CheckRequest request : requests) {
-            Decision d = checks.check(request.policy("api").cost(2L));
+            Decision d = checks.check(request.policy("api").cost(2L), null);
             System.out.println(d.getAllowed() + " " + d.getRemaining() + " " + d.getDecidedBy());
         }
     }
