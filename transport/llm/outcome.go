@@ -31,7 +31,7 @@ type outcome struct {
 func (c *call) outcomeLocked(broken bool) outcome {
 	u, resp := c.reader.Usage(), &c.reader.state
 	broken = broken && !u.Ended
-	hasBegun := u.textBytes > 0 || u.Output > resp.initialOutput
+	hasBegun := u.textBytes > 0 || u.Output > resp.initialOutput || resp.tools.hasRun()
 	switch {
 	case isTransient(c.status), c.status == 0 && !(c.aborted && c.isSent):
 		// A retryable error, or no response. Only a request that was cancelled here after it was sent
@@ -47,7 +47,8 @@ func (c *call) outcomeLocked(broken bool) outcome {
 	if complete && !u.Counted {
 		c.meter.counters.noUsage.Add(1)
 	}
-	u.Partial = resp.hasGaps(&u)                                          // unknown fields mark the charge, but do not change it
+	// Unknown fields mark the charge, but do not change it.
+	u.Partial = resp.hasGaps(&u)
 	if rest := resp.unattributed(&u); rest > 0 && !c.parsed.generates() { // without output, the whole total is input
 		u.Input, u.Partial = u.Input+rest, false
 	}

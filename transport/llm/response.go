@@ -276,8 +276,9 @@ func (s *responseState) onOtherUsage(path, value []byte) {
 	if value[0] <= '9' { // not null, true or false
 		n, _ = parseCount(value)
 	}
-	if !s.tools.onUsage(path, n) && n > 0 {
-		s.unknown.add(string(path), n)
+	isFraction := value[0] == '0' && len(bytes.Trim(value, "0.")) > 0
+	if !s.tools.onUsage(path, n) && (n > 0 || isFraction) {
+		s.unknown.add(string(path), max(n, 1))
 	}
 }
 

@@ -193,6 +193,9 @@ func (t *toolUses) endObject() {
 	t.announcesItem = false
 }
 
+// hasRun reports whether the provider has finished a use of a tool that has a fee.
+func (t *toolUses) hasRun() bool { return len(t.seen)+len(t.reported)+len(t.queries) > 0 }
+
 // total returns the uses by the name of their fee.
 func (t *toolUses) total(form Form, req *requestedExtras) map[string]int64 {
 	const maxUses = 1_000_000 // more would fail the settlement

@@ -15,6 +15,7 @@ func TestUnknownUsageMarksTheCharge(t *testing.T) {
 		{total + `"num_sources_used":3`, "num_sources_used"},
 		{total + `"citation_tokens":40`, "citation_tokens"},
 		{total + `"advisor":{"input_tokens":40}`, "advisor.input_tokens"},
+		{total + `"gpu_hours":0.5`, "gpu_hours"},
 		{total + `"generatedImages":1`, "generatedImages"},
 		{total + `"video_duration_ms":900`, "video_duration_ms"},
 		{total + `"audio_tokens":101`, "audio_tokens"},
@@ -26,7 +27,7 @@ func TestUnknownUsageMarksTheCharge(t *testing.T) {
 		{`"inference_geo":"moon"`, "inference_geo"},
 		{`"inference_geo":"us","speed":"fast"`, "inference_geo"},
 
-		{fields: `"num_sources_used":0,"new":null,"is_byok":true,"note":"7","inference_geo":"not_available"`},
+		{fields: `"num_sources_used":0,"gpu_hours":0.0,"new":null,"is_byok":true,"note":"7","inference_geo":"not_available"`},
 		{fields: `"input_tokens_details":{"new_tokens":100},"inference_geo":"global"`},
 		{fields: total + `"num_cached_tokens":64,"context_details":{"input_tokens":100}`},
 		{fields: `"queue_time":1.5,"firstByteLatency":300,"latency_checkpoint":{"engine_tbt_ms":6},"tokens_per_sec":90`},
@@ -46,6 +47,19 @@ func TestUnknownUsageMarksTheCharge(t *testing.T) {
 			want := c.unknown != ""
 			if call.Estimated != want || call.Usage.Partial != want || !strings.Contains(log.String(), c.unknown) {
 				t.Errorf("%s: estimated %v, want %v; log: %s", answer, call.Estimated, want, &log)
+			}
+		}
+	}
+}
+
+func TestFailureAfterHostedTool(t *testing.T) {
+	for status, isCharged := range map[string]bool{"completed": true, "failed": false} {
+		plain := `{"status":"failed","output":[{"type":"web_search_call","status":"` + status + `"}],"usage":null}`
+		for _, answer := range []string{plain, `data: {"type":"response.failed","response":` + plain + "}\n\n"} {
+			g := &llm.Gateway{Limiter: newLedger(10_000, 5)}
+			_, call := exchange(t, g, post("/v1/responses", `{"model":"m","input":"hello"}`), replies(answer))
+			if call.Estimated != isCharged || (call.Used[llm.InputTokens] > 0) != isCharged {
+				t.Errorf("%s: charged %v, estimated %v", answer, call.Used, call.Estimated)
 			}
 		}
 	}

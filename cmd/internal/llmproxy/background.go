@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -34,6 +35,9 @@ const (
 
 	// saveInterval is how often a renewed reservation ID is stored. It is valid for 15 minutes.
 	saveInterval = time.Minute
+	// crashPause is how long a stored ID is not renewed after a crash. If the key's owner has crashed too, it
+	// has forgotten the reservation but not its cost, so each restart would charge that again.
+	crashPause = 10 * time.Minute
 )
 
 // A backgroundCall runs at the provider after its response has ended. Its exported fields are stored.
@@ -43,13 +47,15 @@ type backgroundCall struct {
 	Owner                 string `json:"-"`
 	Started               time.Time
 	Reservation           string
+	RenewAfter            time.Time `json:",omitzero"` // applies to the next process
 	// Used and Served are an estimate until the call has ended.
 	Used   map[string]int64
 	Served policy.Served
 
-	isExact   bool
-	hasFailed bool
-	file      string
+	isExact     bool
+	hasFailed   bool
+	pausedUntil time.Time // RenewAfter, as the last process left it
+	file        string
 }
 
 // A follower keeps the reservations of background calls open, and settles them with their real usage. It
@@ -86,6 +92,7 @@ func (a authenticated) Settle(ctx context.Context, id string, used map[string]in
 		c.Path += "/" + ex.ids.CallID
 		c.Started = time.Now()
 		c.Reservation = id
+		c.RenewAfter = c.Started.Add(crashPause)
 		c.Used = used
 		c.Served = policy.ServedOf(ctx)
 		ex.proxy.background.store.save(c)
@@ -104,6 +111,7 @@ func isZero(used map[string]int64) bool {
 // Limiter is ready.
 func (p *Proxy) Resume() {
 	for _, c := range p.left {
+		c.pausedUntil = c.RenewAfter
 		p.background.start(c)
 	}
 	p.left = nil
@@ -153,10 +161,7 @@ func (f *follower) stop(ctx context.Context) {
 func (f *follower) follow(c *backgroundCall) {
 	answered, saved := time.Now(), c.Started
 	for f.ctx.Err() == nil {
-		// A call that has lost its slot runs on, and can still be settled.
-		if r, err := f.cfg.Limiter.Begin(f.ctx, c.Reservation); err == nil && r.ID != "" {
-			c.Reservation = r.ID
-		}
+		f.renew(c)
 		if time.Since(saved) > saveInterval && f.store.save(c) {
 			saved = time.Now()
 		}
@@ -178,8 +183,20 @@ func (f *follower) follow(c *backgroundCall) {
 			return
 		}
 	}
+	c.RenewAfter = c.pausedUntil // a graceful stop keeps reservations, so it needs no new pause
 	if !f.store.save(c) {
 		f.settle(c)
+	}
+}
+
+// renew keeps a call's reservation open. A call that has lost its slot runs on, and can still be settled.
+func (f *follower) renew(c *backgroundCall) {
+	if time.Now().Before(c.pausedUntil) {
+		return
+	}
+	if r, err := f.cfg.Limiter.Begin(f.ctx, c.Reservation); err == nil && r.ID != "" {
+		c.Reservation = r.ID
+		c.RenewAfter = time.Now().Add(crashPause)
 	}
 }
 
@@ -219,10 +236,13 @@ func (f *follower) poll(c *backgroundCall) (ended bool, err error) {
 	return true, nil
 }
 
-// hasOutput reports whether the result of a call has generated text, or a call of a client's tool.
+// hasOutput reports whether the result of a call has generated text, or a call of a tool.
 func hasOutput(result []byte) bool {
 	for _, list := range gjson.GetManyBytes(result, "output", "outputs", `steps.#(type!="user_input")#`) {
 		for _, item := range list.Array() {
+			if strings.HasSuffix(item.Get("type").Str, "_call") && item.Get("status").Str == "completed" {
+				return true
+			}
 			if item.Get("content.0.text").Str != "" || item.Get("text").Str != "" || item.Get("arguments").String() != "" {
 				return true
 			}

@@ -7,7 +7,10 @@ import (
 	"path"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/llm"
@@ -19,6 +22,7 @@ type settlement struct{ isFree, isEstimate, hasFailed bool }
 type settlementSpy struct {
 	llm.Limiter
 	models, settled sync.Map
+	renewals        atomic.Int64
 }
 
 func (s *settlementSpy) Reserve(ctx context.Context, req policy.ReserveRequest) (policy.Reservation, error) {
@@ -28,6 +32,7 @@ func (s *settlementSpy) Reserve(ctx context.Context, req policy.ReserveRequest) 
 }
 
 func (s *settlementSpy) Begin(ctx context.Context, id string) (policy.Reservation, error) {
+	s.renewals.Add(1)
 	r, err := s.Limiter.Begin(ctx, id)
 	r.ID = id
 	return r, err
@@ -48,11 +53,12 @@ func TestEndsOfBackgroundCalls(t *testing.T) {
 		want   settlement
 	}{
 		{`"failed","error":{"code":"insufficient_quota"},"output":[],"usage":null`, free},
-		{`"failed","output":[{"type":"web_search_call"}],"usage":{"input_tokens":9,"output_tokens":0}`, free},
+		{`"failed","output":[{"type":"web_search_call","status":"failed"}],"usage":{"input_tokens":9,"output_tokens":0}`, free},
 		{`"failed","steps":[{"type":"user_input","content":[{"text":"hello"}]}]`, free},
 		{`"failed","steps":[{"type":"model_output","content":[{"text":"half"}]}]`, settlement{isEstimate: true, hasFailed: true}},
 		{`"failed","output":[{"content":[{"text":"half"}]}]`, settlement{isEstimate: true, hasFailed: true}},
 		{`"failed","usage":{"input_tokens":9,"output_tokens":9}`, settlement{hasFailed: true}},
+		{`"failed","output":[{"type":"web_search_call","status":"completed"}]`, settlement{isEstimate: true, hasFailed: true}},
 		{`"cancelled","output":[]`, settlement{isEstimate: true}},
 		{`"completed","usage":{"input_tokens":9,"output_tokens":9,"pages":2}`, settlement{isEstimate: true}},
 	}
@@ -77,4 +83,50 @@ func TestEndsOfBackgroundCalls(t *testing.T) {
 			t.Errorf("%s: got %+v, want %+v", c.result, got, c.want)
 		}
 	}
+}
+
+// A renewal charges a reservation again if its owner has lost it in the same crash.
+func TestNoRenewalAfterCrash(t *testing.T) {
+	t.Parallel()
+	var cfg Config
+	r := newRig(t, spendLimit, func(c *Config) {
+		c.Dir = t.TempDir()
+		cfg = *c
+	})
+	r.setAnswer(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, `{"status":"queued","id":"1"}`) })
+	r.ask(200, responsesPath, `"background":true,"model":"m"`)
+	var crashed []*backgroundCall
+	for len(crashed) == 0 { // it is stored after the response
+		crashed = r.background.store.load()
+	}
+	r.must(r.Drain(t.Context()))
+	stopped := r.background.store.load()
+
+	renewals := func(left []*backgroundCall, downtime time.Duration) int64 {
+		spy := &settlementSpy{Limiter: renewer{}}
+		cfg.Limiter = spy
+		synctest.Test(t, func(t *testing.T) {
+			time.Sleep(time.Until(left[0].Started) + downtime)
+			p := &Proxy{background: newFollower(&cfg, nil), left: left}
+			p.Resume()
+			synctest.Wait()
+			p.background.stop(t.Context())
+		})
+		return spy.renewals.Load()
+	}
+	if n := renewals(crashed, time.Minute) + renewals(crashed, 2*time.Minute); n != 0 {
+		t.Errorf("%d renewals after a crash, want 0", n)
+	}
+	if n := renewals(crashed, 12*time.Minute); n != 1 {
+		t.Errorf("%d renewals before the ID expires, want 1", n)
+	}
+	if n := renewals(stopped, time.Minute); n != 1 {
+		t.Errorf("%d renewals after a graceful stop, want 1", n)
+	}
+}
+
+type renewer struct{ llm.Limiter }
+
+func (renewer) Begin(context.Context, string) (policy.Reservation, error) {
+	return policy.Reservation{}, nil
 }
