@@ -120,6 +120,7 @@ type Examined = inspect.Examined
 //   - Pending ([]string): UpgradeStatus.Pending.
 //   - Timeouts (*overview.Timeouts): the recent part of Stats.TimedOut, or nil.
 //   - Gaps ([]overview.Gap): for the reporting node, the limits that do not apply to the cluster's traffic.
+//   - Activity (*overview.Activity): for the reporting node, the cluster's recent requests and errors.
 //   - UnjoinedAddresses ([]string): those that Stats.UnjoinedAddresses counts.
 //   - RollCallUnavailable (bool): Stats.RollCallUnavailable.
 //   - Detached (bool): Stats.Detached.

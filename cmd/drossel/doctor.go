@@ -20,9 +20,8 @@ func doctorCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Diagnose problems in a cluster",
-		Long: `Has one node examine all members: ports, seeds, clocks, versions, policies, the cluster
-secret, certificates, Redis, disks and the ring. Each finding comes with a fix, and has
-a level:
+		Long: `Examines all members, their listeners, sinks and Redis, and prints each policy's recent
+requests, denials and keys. Each finding comes with a fix, and has a level:
 
   problem   something is broken now
   warning   something will break, or would at the next failure
@@ -36,14 +35,14 @@ Exit codes: 0 no problems or warnings, 1 at least one, 2 the node could not tell
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var r doctor.Report
-			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/doctor", nil, &r); err != nil {
+			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/doctor?policies=true", nil, &r); err != nil {
 				return cli.Unknown(fmt.Errorf("%w\nIf a node does not start or join, "+
 					"run drossel doctor serve with its settings on its machine", err))
 			}
 			if r.Summary == "" {
 				return cli.Unknown(fmt.Errorf("unexpected response from %s: is it the --http address of a node?", addr))
 			}
-			return showFindings(cmd, r, asJSON)
+			return showFindings(cmd, r, policyLines(r), asJSON)
 		},
 	}
 	addAddr(cmd, &addr)
@@ -72,7 +71,7 @@ unreadable.`,
 			if err := cmd.Context().Err(); err != nil { // an interrupted probe is not a finding
 				return cli.Unknown(err)
 			}
-			return showFindings(cmd, doctor.OfMachine(m), asJSON)
+			return showFindings(cmd, doctor.OfMachine(m), "", asJSON)
 		},
 	}
 	opts.AddFlags(cmd)
@@ -80,12 +79,12 @@ unreadable.`,
 	return cmd
 }
 
-// showFindings prints a report, and returns its exit code.
-func showFindings(cmd *cobra.Command, r doctor.Report, asJSON bool) (err error) {
+// showFindings prints a report, and returns its exit code. appendix follows the text form.
+func showFindings(cmd *cobra.Command, r doctor.Report, appendix string, asJSON bool) (err error) {
 	if asJSON {
 		err = json.NewEncoder(cmd.OutOrStdout()).Encode(r)
 	} else {
-		_, err = io.WriteString(cmd.OutOrStdout(), findingsText(r))
+		_, err = io.WriteString(cmd.OutOrStdout(), findingsText(r)+appendix)
 	}
 	switch {
 	case err != nil:

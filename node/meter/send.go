@@ -57,6 +57,7 @@ func (s *sender) run(ctx context.Context) {
 		progress := s.settled() != before
 		if err == nil || progress {
 			backoff = firstRetry
+			s.m.sendError.Store("")
 		}
 		if err != nil && ctx.Err() == nil {
 			if !progress {
@@ -105,6 +106,7 @@ func (s *sender) delay(backoff time.Duration) time.Duration {
 }
 
 func (s *sender) report(err error) {
+	s.m.sendError.Store(err.Error())
 	s.m.sendFailures.Add(1)
 	age := s.m.spool.age()
 	s.m.alarms.raise(s.m.kind.undelivered(age), "oldest", age.Round(time.Second), "error", err)
@@ -322,6 +324,7 @@ func (s *sender) setAside(refusals []Refusal) error {
 	if err := appendEvents(path, refused); err != nil {
 		return err
 	}
+	s.m.lastRefusal.Store(refusals[len(refusals)-1].Reason)
 	s.m.refused.Add(uint64(len(refusals)))
 	s.m.alarms.raise(s.m.kind.refused+". They are kept in a file: fix the cause, "+
 		"then rename the file to "+resendName, "file", path, "id", refused[0].ID, "reason", refusals[0].Reason)

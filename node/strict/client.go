@@ -130,7 +130,7 @@ func (c *Client) Ask(ctx context.Context, a *redis.Ask) (r redis.Reply, err erro
 	e := c.endpoint(a.ID)
 	start := time.Now()
 	if err := ctx.Err(); err != nil {
-		e.counts.add(0, err)
+		e.counts.addAsk(0, err)
 		return r, fmt.Errorf("%w: redis %s: %w", redis.ErrNotDone, e.name, err)
 	}
 	r, err = e.runDetached(ctx, a, func(ctx context.Context, deadline time.Time) (r redis.Reply, err error) {
@@ -144,7 +144,7 @@ func (c *Client) Ask(ctx context.Context, a *redis.Ask) (r redis.Reply, err erro
 		}
 		return r, err
 	})
-	e.counts.add(time.Since(start), err)
+	e.counts.addAsk(time.Since(start), err)
 	if err != nil {
 		if isNotApplied(err) {
 			return r, fmt.Errorf("%w: redis %s: %w", redis.ErrNotDone, e.name, err)

@@ -5,6 +5,9 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/sony/gobreaker/v2"
+
+	"github.com/drossel-dev/drossel/node/overview"
 )
 
 var (
@@ -53,6 +56,32 @@ type callStats struct {
 	took    atomic.Int64
 	latency prometheus.Histogram
 	failed  [numKinds]atomic.Uint64
+
+	// These leave out probes, which fail without harm while no check needs the server.
+	asks, failedAsks atomic.Uint64
+	lastError        atomic.Value // a string
+}
+
+func (c *callStats) addAsk(took time.Duration, err error) {
+	c.add(took, err)
+	c.asks.Add(1)
+	if err != nil {
+		c.lastError.Store(err.Error())
+		c.failedAsks.Add(1)
+	}
+}
+
+// ErrorCounts counts the calls of Ask for each server. A node passes them on to the doctor.
+func (c *Client) ErrorCounts() (all []overview.ErrorCount) {
+	for _, e := range c.endpoints {
+		count := overview.ErrorCount{Kind: "redis", Name: e.name, Failed: e.counts.failedAsks.Load(), Calls: e.counts.asks.Load()}
+		count.LastError, _ = e.counts.lastError.Load().(string)
+		if cause := e.lastErr.Load(); cause != nil && e.breaker.State() != gobreaker.StateClosed {
+			count.LastError = (*cause).Error() // the calls were only skipped
+		}
+		all = append(all, count)
+	}
+	return all
 }
 
 func (c *callStats) add(took time.Duration, err error) {

@@ -149,6 +149,6 @@ func TestDoctorServe(t *testing.T) {
 
 // examinedBeside is for n1 and n3 of a released version, and n2 of this one.
 func examinedBeside(t *testing.T, nodes []*daemon) {
-	diagnosed(t, nodes[1], 1, "note: versions", "not finalized")
+	diagnosed(t, nodes[1], 1, "note: versions", "not finalized", "note: limits, at n1 and n3", "release 0.5")
 	doctorServe(t, "--join", nodes[0].gossip, "--label", path.Dir(t.Name())).wants(t, 0)
 }

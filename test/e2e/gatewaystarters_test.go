@@ -70,7 +70,7 @@ func TestStartersAtGateways(t *testing.T) {
 					if i > 0 && i < len(cases)-1 { // after the first case, most policies are still idle
 						continue
 					}
-					if found := trafficFindings(t, d); found != "" {
+					if found := trafficFindings(t, d, "policies", "listeners", "requests"); found != "" {
 						t.Errorf("%s: want no limit that does not apply: %s", c.name, found)
 					}
 				}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 
@@ -126,6 +127,9 @@ func testSetups(t *testing.T, setups []setup) {
 				return strings.Contains(found, s.warning+s.note) &&
 					strings.Contains(found, "warning: ") == (s.warning != "") && strings.Contains(found, "note: ") == (s.note != "")
 			})
+			if all := trafficFindings(t, d, "listeners", "requests"); s.warning == "" && all != found {
+				t.Errorf("calls are reported as failing: %s", all)
+			}
 			if strings.Contains(found, "private") {
 				t.Error("a finding has a value of a request")
 			}
@@ -203,7 +207,7 @@ func (s setup) envoyEdits(t *testing.T, d *daemon) []string {
 }
 
 // trafficFindings returns what the doctor says about limits that do not apply, one finding per line.
-func trafficFindings(t *testing.T, d *daemon) (lines string) {
+func trafficFindings(t *testing.T, d *daemon, moreChecks ...string) (lines string) {
 	t.Helper()
 	var report struct {
 		Findings []struct{ Level, Check, Fact, Remedy string }
@@ -213,7 +217,7 @@ func trafficFindings(t *testing.T, d *daemon) (lines string) {
 		t.Fatalf("%d %s: %v", status, text, err)
 	}
 	for _, f := range report.Findings {
-		if f.Check == "traffic" {
+		if f.Check == "traffic" || slices.Contains(moreChecks, f.Check) {
 			lines += fmt.Sprintf("%s: %s %s\n", f.Level, f.Fact, f.Remedy)
 		}
 	}

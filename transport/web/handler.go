@@ -56,6 +56,8 @@ type Config struct {
 	Members func() any
 	// Doctor returns the response of /v1/doctor.
 	Doctor func(ctx context.Context) (any, error)
+	// DoctorWithPolicies, if set, replaces Doctor for /v1/doctor?policies=true.
+	DoctorWithPolicies func(ctx context.Context) (any, error)
 	// Ring returns the response of /v1/ring.
 	Ring func() any
 	// Partitions returns the response of /v1/ring/partitions.
@@ -190,7 +192,7 @@ func newHandler(lim Limiter, cfg Config) (http.Handler, *routeMux) {
 		route(http.MethodGet, "/v1/members", s.view(cfg.Members))
 	}
 	if cfg.Doctor != nil {
-		route(http.MethodGet, "/v1/doctor", s.doctor(cfg.Doctor))
+		route(http.MethodGet, "/v1/doctor", s.doctor(cfg.Doctor, cfg.DoctorWithPolicies))
 	}
 	if cfg.Ring != nil {
 		route(http.MethodGet, "/v1/ring", s.view(cfg.Ring))

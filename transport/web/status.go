@@ -40,9 +40,20 @@ func (s *server) view(value func() any) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) { s.writeOK(w, r, value()) }
 }
 
-// doctor serves GET /v1/doctor. It takes no parameters, so a caller cannot choose what is probed.
-func (s *server) doctor(examine func(ctx context.Context) (any, error)) http.HandlerFunc {
+// doctor serves GET /v1/doctor. No parameter lets a caller choose what is probed. The policies are sent
+// only on request, because generated clients may reject fields that they do not know.
+func (s *server) doctor(plain, withPolicies func(ctx context.Context) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
+		value := cmp.Or(r.URL.Query().Get("policies"), "false")
+		wantsPolicies, err := strconv.ParseBool(value)
+		if err != nil {
+			s.fail(w, r, fmt.Errorf("%w: policies is %.40q, want true or false", policy.ErrInvalid, value))
+			return
+		}
+		examine := plain
+		if wantsPolicies && withPolicies != nil {
+			examine = withPolicies
+		}
 		out, err := examine(r.Context())
 		s.reply(w, r, out, err)
 	}

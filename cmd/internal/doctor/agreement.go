@@ -55,6 +55,10 @@ func (f *findings) checkPolicies(answering, withFacts []member) {
 			f.add(Problem, "policies", m.ID, fmt.Sprintf("The node cannot use its policies (%s).", m.Status.PolicyError),
 				"Fix the policies or their source. Check a file with drossel policy validate.")
 		}
+		if source := m.Status.Overruled; source != "" {
+			f.add(Note, "policies", m.ID, fmt.Sprintf("Applied policies take precedence, so changes of %s have no effect.", source),
+				"Change them with drossel policy apply, or return to that source with drossel policy withdraw.")
+		}
 		if m.Unknown != "" {
 			f.add(Problem, "policies", m.ID, fmt.Sprintf("The node %s, and uses different policies.", m.Unknown),
 				"Upgrade it.")

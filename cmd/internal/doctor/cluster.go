@@ -10,6 +10,7 @@ import (
 
 	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/overview"
 )
 
 // A member is an examined cluster member. host is nil unless the member is a daemon and has
@@ -19,15 +20,17 @@ type member struct {
 	host *Host
 }
 
-// OfCluster diagnoses a running cluster.
-func OfCluster(examined []node.Examined) Report {
+// OfCluster diagnoses a running cluster. policies are those of the reporting node.
+func OfCluster(examined []node.Examined, policies Policies) Report {
 	var all, answering, withFacts []member // members with a Status, and members with Facts
+	activity := new(overview.Activity)
 	for _, e := range examined {
 		m := member{Examined: e}
 		if e.Facts != nil {
 			if json.Unmarshal(e.Facts.Host, &m.host) != nil {
 				m.host = nil
 			}
+			activity = cmp.Or(e.Facts.Activity, activity)
 			withFacts = append(withFacts, m)
 		}
 		all = append(all, m)
@@ -43,7 +46,10 @@ func OfCluster(examined []node.Examined) Report {
 	f.checkFinalized(withFacts)
 	f.checkClocks(withFacts)
 	f.checkPolicies(answering, withFacts)
+	f.checkReview(policies)
+	f.checkFailures(activity, withFacts)
 	f.checkGaps(all)
+	f.checkActivity(activity, policies.Set)
 	f.checkSecrets(withFacts, len(withFacts) == len(all))
 	for _, m := range withFacts {
 		f.checkDNS(m)
@@ -61,7 +67,10 @@ func OfCluster(examined []node.Examined) Report {
 	hosts := slices.DeleteFunc(withFacts, func(m member) bool { return m.host == nil })
 	f.checkSameRedis(hosts)
 	f.checkSameDisks(hosts)
-	return f.report("in a cluster of " + english.Count(len(all), "node", "nodes"))
+	r := f.report("in a cluster of " + english.Count(len(all), "node", "nodes"))
+	r.Policies = activity.Policies
+	r.PeriodSeconds = int64(periodOf(activity) / time.Second)
+	return r
 }
 
 const ifPersistent = "This is normal for a few seconds after a node joins or leaves. If it persists, "

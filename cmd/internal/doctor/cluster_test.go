@@ -34,7 +34,7 @@ func judged(all []member) Report {
 		}
 		examined = append(examined, m.Examined)
 	}
-	return OfCluster(examined)
+	return OfCluster(examined, Policies{})
 }
 
 // wants compares all findings with lines of the form "LEVEL CHECK NODES: a part of the text".
@@ -123,6 +123,7 @@ func TestOfCluster(t *testing.T) {
 		"unknown words":  {func(n nodes) { n[1].Unknown = "does not know starts" }, "problem policies n2: starts"},
 		"no policies":    {each(func(m member) { m.Status.Policies = "none" }), "note policies: policy init"},
 		"secret steps":   {func(n nodes) { n[1].Facts.SecretStep, n[1].Facts.SecretHash = 1, "x" }, "warning secret: added at n2"},
+		"overruled":      {func(n nodes) { n[1].Status.Overruled = "file a" }, "note policies n2: file a have no effect"},
 		"secret files":   {func(n nodes) { n[1].Facts.SecretHash = "x" }, "problem secret: variant 2 at n2"},
 		"secret is used": {each(func(m member) { m.Facts.SecretStep = 2 }), "warning secret: drossel secret rm"},
 		"secret, one is down": {func(n nodes) {

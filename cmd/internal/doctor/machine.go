@@ -15,6 +15,7 @@ type Machine struct {
 	Mistakes []string
 	// SourceError is the error in loading policies from etcd or Consul.
 	SourceError string
+	Policies    Policies
 	Ports       []Port
 	// Gossip is nil if invalid settings prevented probing the seeds.
 	Gossip *gossip.Survey
@@ -45,6 +46,7 @@ func OfMachine(m *Machine) Report {
 			fmt.Sprintf("The node would start without its own policies (%s).", m.SourceError),
 			"Correct the key, or the flags for etcd or Consul.")
 	}
+	f.checkReview(m.Policies)
 	running := m.Gossip != nil && m.Gossip.Running
 	if running {
 		f.add(Warning, "ports", "", "A node with this label and secret already runs at the address of --gossip.",

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/cmd/internal/english"
+	"github.com/drossel-dev/drossel/node/overview"
 )
 
 // Level is the severity of a finding.
@@ -40,6 +41,10 @@ type Report struct {
 	Summary string `json:"summary"`
 	// Findings is sorted by decreasing severity.
 	Findings []Finding `json:"findings"`
+	// Policies has what each policy has done in the last PeriodSeconds. Both are zero for a machine, and in
+	// the reports of release 0.5.
+	Policies      []overview.PolicyActivity `json:"policies,omitempty"`
+	PeriodSeconds int64                     `json:"period_seconds,omitempty"`
 }
 
 // findings collects findings. It merges identical findings of several nodes into one.

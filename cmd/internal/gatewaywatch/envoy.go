@@ -23,22 +23,27 @@ var chargeWithoutHits = overview.Gap{
 
 // RegisterEnvoy is like envoy.Register, but watches the calls.
 func (w *Watcher) RegisterEnvoy(s grpc.ServiceRegistrar, service *envoy.Service) {
-	rls.RegisterRateLimitServiceServer(door.AnyText(s), envoyService{service, w})
+	watched := envoyService{service, w, w.Tally(listener, "Envoy's rate limit service"), w.Tally("envoy", "")}
+	rls.RegisterRateLimitServiceServer(door.AnyText(s), watched)
 }
 
 type envoyService struct {
 	*envoy.Service
-	watcher *Watcher
+	watcher        *Watcher
+	calls, invalid *Tally
 }
 
 func (s envoyService) ShouldRateLimit(ctx context.Context, in *rls.RateLimitRequest) (*rls.RateLimitResponse, error) {
 	out, err := s.Service.ShouldRateLimit(ctx, in)
 	isCharge, lacksHits := examineCharges(in)
+	if !isCharge {
+		s.calls.Add(err)
+	}
 	switch code := status.Code(err); {
 	case code == codes.PermissionDenied:
 		s.watcher.refuse(fromEnvoy, forbidden)
 	case code == codes.InvalidArgument && !isCharge: // Envoy may report a unit that no policy limits
-		s.watcher.refuse(fromEnvoy, invalid)
+		s.invalid.Fail(err)
 	case code == codes.OK && lacksHits:
 		s.watcher.record(chargeWithoutHits)
 	}

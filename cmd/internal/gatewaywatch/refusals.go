@@ -33,7 +33,6 @@ var (
 		"Compare the caller with the role, networks and policies of its token in drossel token list. " +
 			"It must use the address of --http or --grpc, not of --admin.",
 	}
-	invalid = reason{"they are invalid", "Correct Envoy's rate_limits or the policies. The node's log has the error."}
 )
 
 var unknownPath = overview.Gap{
@@ -93,15 +92,21 @@ func (w *Watcher) isPolicy(name string) bool {
 }
 
 // Auth wraps the limiter of /v1/auth, whose callers pass the access check even if they are refused.
-func (w *Watcher) Auth(next door.Limiter) door.Limiter { return authLimiter{next, w} }
+func (w *Watcher) Auth(next door.Limiter) door.Limiter {
+	return authLimiter{next, w, w.Tally(listener, "/v1/auth")}
+}
 
 type authLimiter struct {
 	door.Limiter
 	watcher *Watcher
+	tally   *Tally
 }
 
 func (l authLimiter) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
 	d, err := l.Limiter.Check(ctx, req)
+	if !errors.Is(err, door.ErrUnauthenticated) { // noteError says all that there is to say
+		l.tally.Add(err)
+	}
 	if err != nil {
 		l.watcher.noteError(fromGateway, err)
 	}

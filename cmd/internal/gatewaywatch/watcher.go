@@ -25,8 +25,9 @@ type Watcher struct {
 	authCalls       atomic.Uint64
 	sawAPIKeyHeader atomic.Bool
 
-	mu   sync.Mutex
-	seen map[overview.Gap]sighting
+	mu      sync.Mutex
+	seen    map[overview.Gap]sighting
+	tallies map[[2]string]*Tally // by kind and name
 }
 
 type sighting struct {

@@ -46,19 +46,20 @@ func Routes(n *node.Node, hasOwnToken bool) (web.Config, *prometheus.Registry) {
 			})
 		},
 
-		Partitions: func() any { return n.Partitions() },
-		Doctor:     examine(n),
-		Policies:   policyAPI{n},
-		Limits:     n,
-		OpenAPI:    http.HandlerFunc(openapi.Serve),
-		Page:       page.Handler(n),
-		APIKeys:    n,
-		AddCredits: n.AddCredits,
-		Resetter:   access.Resetter(n, n),
-		Pauser:     access.Pauser(n, n),
-		Breakers:   breakerAPI{n},
-		Upgrade:    upgradeAPI{n},
-		Tokens:     tokenAPI{n, hasOwnToken},
+		Partitions:         func() any { return n.Partitions() },
+		Doctor:             examine(n, false),
+		DoctorWithPolicies: examine(n, true),
+		Policies:           policyAPI{n},
+		Limits:             n,
+		OpenAPI:            http.HandlerFunc(openapi.Serve),
+		Page:               page.Handler(n),
+		APIKeys:            n,
+		AddCredits:         n.AddCredits,
+		Resetter:           access.Resetter(n, n),
+		Pauser:             access.Pauser(n, n),
+		Breakers:           breakerAPI{n},
+		Upgrade:            upgradeAPI{n},
+		Tokens:             tokenAPI{n, hasOwnToken},
 
 		Customers:     n.Customers(),
 		Customer:      func(ctx context.Context, id string) (any, error) { return n.Customers().Get(ctx, id) },
@@ -87,12 +88,17 @@ func Routes(n *node.Node, hasOwnToken bool) (web.Config, *prometheus.Registry) {
 }
 
 // examine returns the handler of /v1/doctor.
-func examine(n *node.Node) func(context.Context) (any, error) {
+func examine(n *node.Node, withPolicies bool) func(context.Context) (any, error) {
 	return func(ctx context.Context) (any, error) {
 		members, err := n.Examine(ctx)
 		if err != nil {
 			return nil, err
 		}
-		return doctor.OfCluster(members), nil
+		report := doctor.OfCluster(members, doctor.Policies{Name: n.PolicyStatus().Name, Set: n.Policies()})
+		if !withPolicies {
+			report.Policies = nil
+			report.PeriodSeconds = 0
+		}
+		return report, nil
 	}
 }

@@ -20,3 +20,23 @@ func (o *Options) listenerGaps(ls *listeners, policies *policy.Set) []overview.G
 	attributes, _ := o.auth.headersByAttribute() // validate has checked them
 	return append(gaps, ls.gateways.Unreadable(policies, attributes)...)
 }
+
+// listenerErrors implements node.Config.ListenerErrors.
+func (o *Options) listenerErrors(ls *listeners) []overview.ErrorCount {
+	all := append(ls.gateways.ErrorCounts(), o.access.tls.handshakes.Count("tls", ""),
+		overview.ErrorCount{Kind: "busy", Name: "connections", Failed: ls.shares.connections.Refused()},
+		overview.ErrorCount{Kind: "busy", Name: "checks", Failed: ls.shares.checks.Refused()})
+	if c := ls.counts[door.LLM]; c != nil {
+		all = append(all, overview.ErrorCount{Kind: "unsettled", Failed: c.Stats().Settle.Failed})
+	}
+	return all
+}
+
+// countModelCall implements llmproxy.Config.Observe.
+func (ls *listeners) countModelCall(upstream string, err error) {
+	if upstream == "" {
+		ls.gateways.Tally("no_upstream", "").Add(err)
+	} else {
+		ls.gateways.Tally("upstream", upstream).Add(err)
+	}
+}

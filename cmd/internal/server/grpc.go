@@ -57,12 +57,13 @@ func (o *Options) newGRPCServer(hook door.Authenticate) *grpc.Server {
 // setUpGRPC creates the server for --grpc.
 func (o *Options) setUpGRPC(ls *listeners, n *node.Node) {
 	ls.grpc = o.newGRPCServer(ls.traces.Hook(ls.shares.hook(ls.gateways.Hook(o.access.hook(ls.grpcAddr)))))
+	counted := ls.gateways.GRPC(ls.grpc)
 	if lim := ls.limiter(door.GRPC, n); lim != nil {
-		api.RegisterLending(ls.grpc, lim, access.Lender(n), o.node.Logger)
-		api.RegisterPauser(ls.grpc, access.Pauser(n, n), o.node.Logger)
+		api.RegisterLending(counted, lim, access.Lender(n), o.node.Logger)
+		api.RegisterPauser(counted, access.Pauser(n, n), o.node.Logger)
 	}
 	if r := ls.reservations(door.GRPC, n, n); r != nil {
-		api.RegisterReservations(ls.grpc, reservationsWithPolicies{r, n}, o.node.Logger)
+		api.RegisterReservations(counted, reservationsWithPolicies{r, n}, o.node.Logger)
 	}
 	api.RegisterLimits(ls.grpc, n, o.node.Logger)
 	api.RegisterResetter(ls.grpc, access.Resetter(n, n), o.node.Logger)

@@ -261,7 +261,7 @@ func callCluster(c *contract) {
 	for _, path := range []string{
 		"/livez", "/readyz", "/metrics", "/openapi.json", "/v1/members", "/v1/doctor", "/v1/ring", "/v1/ring/partitions",
 		"/v1/leases", "/v1/upgrade", "/v1/differences", "/v1/tokens", "/v1/audit",
-		"/v1/audit?after=2000-01-01T00:00:00Z&most=1",
+		"/v1/audit?after=2000-01-01T00:00:00Z&most=1", "/v1/doctor?policies=true",
 	} {
 		c.call(200, "GET "+path, "")
 	}
@@ -269,6 +269,7 @@ func callCluster(c *contract) {
 	c.call(200, "POST /v1/backup", `{}`)
 	c.call(200, "POST /v1/upgrade/finalize", `{}`)
 	c.call(409, "POST /v1/members/forget", `{"member": "n2"}`)
+	c.rejected("GET /v1/doctor?policies=all", "")
 	c.rejected("GET /v1/audit?after=yesterday", "")
 }
 

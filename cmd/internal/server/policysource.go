@@ -195,6 +195,7 @@ func (w *policyWatcher) follow(ctx context.Context, src source.Source, reload <-
 	if src != nil {
 		watching.Go(func() {
 			if err := src.Watch(ctx, w.found, w.failed); err != nil {
+				w.node.PoliciesFailed(err)
 				w.log.Error("stopped watching the policy source; fix it and restart this node", "error", err)
 			}
 		})

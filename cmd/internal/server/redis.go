@@ -101,10 +101,12 @@ func (o *Options) setUpRedis(ls *listeners, n *node.Node) error {
 		return err
 	}
 	ls.redisAddr, ls.counts[door.Redis] = l.Addr().String(), new(door.Counts)
+	cells, hook := ls.gateways.Redis(access.Cells(ls.counts[door.Redis].OfCells(fairCounters{n}), n, n.Policies),
+		ls.shares.hook(o.access.hook(ls.redisAddr)))
 	ls.redis = resp.NewServer(resp.Config{
-		Cells:        access.Cells(ls.counts[door.Redis].OfCells(fairCounters{n}), n, n.Policies),
+		Cells:        cells,
 		ScriptCells:  n,
-		Authenticate: ls.shares.hook(o.access.hook(ls.redisAddr)),
+		Authenticate: hook,
 		Doors:        n.RedisDoors,
 		Self: func() string {
 			addr, _ := o.redisListener.announced.Load().(string)

@@ -63,6 +63,7 @@ func (o *Options) Run(ctx context.Context, stdout, stderr io.Writer) error {
 	o.node.HostFacts = o.hostFacts(strictClient)
 	var ls *listeners // set before the node starts
 	o.node.ListenerGaps = func(policies *policy.Set) []overview.Gap { return o.listenerGaps(ls, policies) }
+	o.node.ListenerErrors = func() []overview.ErrorCount { return o.listenerErrors(ls) }
 	out := stdout
 	var closeMeter func()
 	if o.node.Meter, closeMeter, err = o.metering.open(o.dataDir, out, o.node.Logger); err != nil {

@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/gatewaywatch"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/keyfiles"
 )
@@ -29,6 +30,8 @@ import (
 type tlsFlags struct {
 	files keyfiles.ServerFiles
 	certs *keyfiles.Server // nil without TLS
+
+	handshakes gatewaywatch.Tally
 }
 
 func (f *tlsFlags) addTo(flags *pflag.FlagSet) {
@@ -67,7 +70,7 @@ func (f *tlsFlags) wrap(l net.Listener, protocols ...string) net.Listener {
 	if f.certs == nil || l == nil {
 		return l
 	}
-	return tls.NewListener(l, f.certs.TLS(protocols...))
+	return f.handshakes.TLS(l, f.certs.TLS(protocols...))
 }
 
 func (f *tlsFlags) metrics() []prometheus.Collector {

@@ -23,6 +23,8 @@ const (
 	ReadPauses transport.Method = 102
 	// ReadInline asks for the usage of a key under inline limits.
 	ReadInline transport.Method = 105
+	// AskActivity requests the recent counts of policies and errors. Release 0.5 lacks it too.
+	AskActivity transport.Method = 106
 	// AskRoutes is a guest's long poll for changes of the routes.
 	AskRoutes transport.Method = 110
 	// AskLineage asks a guest which lineage it follows.

@@ -19,6 +19,25 @@ func (k *key) count(allowed bool, by rules.Decider) {
 		k.answered = true
 	case !k.shadow:
 		k.countAs(allowed, by)
+		k.see()
+	}
+}
+
+// see counts the key among those of its policy, and the request if it consumes nothing.
+func (k *key) see() {
+	if k.preliminary {
+		return
+	}
+	k.Plan.SeeKey(k.ID)
+	switch {
+	case k.op == opRefund:
+		k.Plan.Counts.Refunds.Add(1)
+	case k.unlimited && k.Plan.Protects: // its admissions are no verdicts
+		k.countAs(true, rules.Unreported)
+	case k.unlimited:
+		k.Plan.Counts.Unlimited.Add(1)
+	case k.op == opLook && !k.Plan.After:
+		k.Plan.Counts.CheckOnly.Add(1)
 	}
 }
 
@@ -65,6 +84,10 @@ func (ls legs) count(admitted bool) {
 		}
 	}
 	for i := range ls {
+		// The parts of a policy are adjacent, and each has a bucket of its own for the same key.
+		if i == 0 || ls[i-1].Plan.Counts != ls[i].Plan.Counts || ls[i-1].part >= ls[i].part {
+			ls[i].see()
+		}
 		switch l := &ls[i]; {
 		case !ls.representsPolicy(i):
 		case l.shadow: // by its own answer, whatever the other limits decided

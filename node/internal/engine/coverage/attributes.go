@@ -11,9 +11,6 @@ import (
 	"github.com/drossel-dev/drossel/node/overview"
 )
 
-// manyMisses is the number of samples after which it is worth a note that nobody has signed in.
-const manyMisses = 1000
-
 // describeAttribute describes an attribute that has not arrived. Many policies are meant for only some
 // requests, so that alone is no mistake. It reports false if the policy is probably just idle.
 func (f *findings) describeAttribute(n Need, p *policy.Policy) (overview.Gap, bool) {
@@ -38,7 +35,7 @@ func (f *findings) describeAttribute(n Need, p *policy.Policy) (overview.Gap, bo
 	case slices.Contains([]string{policy.TierAttribute, upstream, "model"}, n.Name):
 		return g, false
 	case slices.Contains([]string{"user", "tenant", "api_key"}, n.Name):
-		if !isUnlimited && !f.arrives(source) && f.misses[n] < manyMisses {
+		if !isUnlimited && !f.arrives(source) {
 			return g, false
 		}
 	case n.Kind != Condition, isUnlimited && len(p.When[n.Name].OneOf) == 0:

@@ -53,15 +53,12 @@ func (f *findings) describeMismatch(m Mismatch) (overview.Gap, bool) {
 	}
 	isIdle := !f.met[Need{Kind: Match, Policy: d.Policy}]
 	switch d.Cause {
-	case withQuery, withPrefix:
+	case withQuery, withPrefix, unknownDomain, otherOrder:
 		g.MayBeIntended = false
-	case unknownDomain, otherOrder:
-		g.MayBeIntended = m.Limited
 	case otherConstant, otherKeys:
-		g.MayBeIntended = m.Limited || !isIdle
+		g.MayBeIntended = !isIdle
 	case otherHost:
-		isIdle = isIdle && !f.met[knownHost]
-		g.MayBeIntended = m.Limited || !isIdle
+		g.MayBeIntended = !isIdle || f.met[knownHost]
 	}
 	if m.Limited {
 		g.Fact = fmt.Sprintf("%s do not match policy %q, which has %s.", m.Shape, p.Name, describePolicy(p))
@@ -74,7 +71,7 @@ func (f *findings) describeMismatch(m Mismatch) (overview.Gap, bool) {
 		g.Fact += fmt.Sprintf(" The last was seen %d min ago.", minutes)
 	}
 	g.Remedy = remedy
-	return g, !m.Limited || !g.MayBeIntended || isIdle
+	return g, !m.Limited || d.isNearMiss() // release 0.5 reports other differences too
 }
 
 func explain(d Difference) (reason, remedy string) {

@@ -114,7 +114,7 @@ func (w *Watcher) nearest(req *policy.Request, applying []*rules.Rule, start int
 			continue
 		}
 		d, failed := w.compare(r.Policy, req)
-		if len(applying) > 0 && (failed != 1 || !isNearMiss(d, applying)) {
+		if len(applying) > 0 && (failed != 1 || !d.isNearMiss()) {
 			continue
 		}
 		if d.Cause == "" { // its key is incomplete, or its not excludes the request
@@ -137,19 +137,9 @@ func (w *Watcher) isInUse(p *policy.Policy) bool {
 	return w.needs[n].metUntil > w.now
 }
 
-// isNearMiss reports whether a single difference is worth reporting although other policies apply.
-func isNearMiss(d Difference, applying []*rules.Rule) bool {
-	switch d.Cause {
-	case withQuery, withPrefix:
-		return true
-	case otherValue, lacking:
-		return false
-	}
-	return !slices.ContainsFunc(applying, func(r *rules.Rule) bool {
-		_, expectsValue := r.Policy.When[d.Attribute]
-		return expectsValue
-	})
-}
+// isNearMiss reports whether a single difference is a mistake although other policies apply. The doctor
+// names the policies that are idle for any other reason.
+func (d Difference) isNearMiss() bool { return d.Cause == withQuery || d.Cause == withPrefix }
 
 func (w *Watcher) expireShapes() {
 	maps.DeleteFunc(w.shapes, func(_ shapeID, s *shape) bool { return s.seenAt+missesCountFor <= w.now })

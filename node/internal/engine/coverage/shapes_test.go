@@ -53,7 +53,7 @@ func TestFindings(t *testing.T) {
 		{"idle host beside a busy one", "host: a; host: b", "host=a", ""},
 		{"unknown host beside a known one", "host: a; host: b", "host=a; host=private", "note p0 host"},
 		{"no known host", "route: /login; host: a", "host=private route=/", "warning p1 host"},
-		{"no known host, but limited", "ip: present; host: a", "ip=1 host=private", "note p1 host"},
+		{"no known host, but limited", "ip: present; host: a", "ip=1 host=private", ""}, // the doctor notes that p1 is idle
 		{"idle route, but limited", "ip: present; route: /login", "ip=1 route=/private", ""},
 		{"query beside other limits", "ip: present; path: /a", "ip=1 path=/a; ip=1 path=/a?private", "warning p1 path"},
 		{"prefix beside other limits", "ip: present; route: '/ai/*'", "ip=1 upstream=ai route=/v1", "warning p1 route"},

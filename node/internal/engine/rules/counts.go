@@ -40,6 +40,13 @@ type Counts struct {
 	Bans    [2]BanCounts  // of Enforced and of Shadow limits
 	byLimit sync.Map      // limit name to *Denials
 	slots   atomic.Uint64 // reservations that have met a concurrency limit
+
+	keys atomic.Pointer[keyCounts] // nil until the first key
+	// Unlimited and MissingKey count the matching requests that no decider sees. CheckOnly counts the
+	// decided ones that asked to consume nothing.
+	Unlimited, MissingKey, CheckOnly atomic.Uint64
+	// Refunds counts the refunds, which have no verdict.
+	Refunds atomic.Uint64
 }
 
 const stripes = 8

@@ -75,11 +75,16 @@ func (p Part) IsShadow() bool { return p == Shadow || p == ShadowInFlight }
 // if the request reserves. add locates the bucket. If it fails, for example with a missing key, the
 // plan may be skipped.
 //
-// If no plan has to be checked, found is false and d is the decision, except for the node's name.
+// If no plan has to be checked, found is false and d is the decision, except for the node's name. d is nil
+// if the request is not being decided.
 func (s *Set) Lists(
 	named *Rule, matching []*Rule, req *policy.Request, reserves bool, d *policy.Decision,
 	add func(pl *Plan, part Part, req policy.Request) error,
 ) (found bool, err error) {
+	uncounted := req.Refund || d == nil
+	if d == nil {
+		d = new(policy.Decision)
+	}
 	other := *req // the request as seen by the policies that it does not name
 	if named != nil && len(matching) > 1 {
 		other = named.Policy.Besides(req)
@@ -96,6 +101,7 @@ func (s *Set) Lists(
 		plans := r.Plans(&policyReq)
 		if plans == (Plans{}) {
 			unlimited = r
+			r.counts.countUnchecked(uncounted || r.Library != nil, false) // a library's verdict is counted
 			continue
 		}
 		if plans.InFlight != nil && !reserves {
@@ -108,20 +114,25 @@ func (s *Set) Lists(
 			variant, _ := plans.Enforced.Policy.Variant()
 			plans.InFlight = r.emptyInFlightPlan(variant)
 		}
+		var located, lacksKey bool
 		for i, pl := range plans.all() {
 			part := Part(i)
 			if pl == nil || part >= InFlight && !reserves || !pl.Policy.Applies(&policyReq) {
 				continue
 			}
 			err := add(pl, part, policyReq)
-			switch missing := errors.Is(err, policy.ErrMissingKey); {
+			missing := errors.Is(err, policy.ErrMissingKey)
+			lacksKey = lacksKey || missing
+			switch {
 			case err == nil:
+				located = true
 				found = true
 			case part.IsShadow(): // a shadow limit never rejects a request
 				skippedShadow = r
 			case missing && (r.Policy.OnMissing == policy.MissingSkip ||
 				r.Policy.OnMissing == policy.MissingRefuse && req.SkipMissing && named == nil):
 			case missing && r.Policy.OnMissing == policy.MissingDeny:
+				r.counts.countUnchecked(uncounted, true)
 				*d = policy.Decision{
 					Allowed: req.Refund, Never: !req.Refund, DecidedBy: policy.MissingKey, Policy: pl.Name,
 				}
@@ -131,6 +142,10 @@ func (s *Set) Lists(
 			default:
 				return false, err
 			}
+		}
+		if !located {
+			// Another of Envoy's descriptors may have the key.
+			r.counts.countUnchecked(uncounted || (lacksKey && req.SkipMissing), lacksKey)
 		}
 	}
 	if found {
