@@ -73,3 +73,16 @@ func TestDoctorShowsRedisErrors(t *testing.T) {
 	}
 	diagnosed(t, d, 1, "problem: redis", "NOPERM", "3 by fallbacks")
 }
+
+func TestDoctorShowsUpstreamErrors(t *testing.T) {
+	t.Parallel()
+	provider := httptest.NewServer(http.RedirectHandler("/elsewhere", http.StatusFound))
+	t.Cleanup(provider.Close)
+	s := setup{policies: "p: {key: [user], limits: {requests: 99/h}}", keyOwner: "user: ann"}
+	d := startSwift(t, "--policy", file(t, "limits.yaml", s.policyFile(t)),
+		"--llm-proxy", "127.0.0.1:0", "--llm-upstream", "ai="+provider.URL, "--llm-shutdown-delay", "0s")
+	for range 3 {
+		request(t, "127.0.0.1", "POST", "http://"+d.llm+"/ai/v1/chat/completions", chatRequest("m", false), http.Header{"X-Api-Key": {"private"}})
+	}
+	diagnosed(t, d, 1, "3 of the last 3 calls to the LLM proxy's upstream ai failed", "answers with a redirect")
+}

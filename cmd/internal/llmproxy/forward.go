@@ -221,6 +221,7 @@ func checkResponse(res *http.Response) error {
 func (f *forwarder) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if r.Context().Err() == nil {
 		exchangeOf(r.Context()).outcome = failed
+		exchangeOf(r.Context()).failure = err
 		f.log.Warn("a request to an upstream has failed", "upstream", f.Name, "error", err)
 	}
 	status, message := http.StatusBadGateway, "The provider cannot be reached."

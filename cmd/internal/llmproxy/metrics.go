@@ -1,6 +1,7 @@
 package llmproxy
 
 import (
+	"fmt"
 	"net/http"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -85,4 +86,16 @@ func (m metrics) count(upstream string, o outcome, status int) {
 		o = refused
 	}
 	m.requests.WithLabelValues(upstream, string(o)).Inc()
+}
+
+// failureOf returns the failure for Config.Observe. cause may be nil. A provider's message is left out,
+// because it may quote a prompt.
+func failureOf(status int, cause error) error {
+	switch {
+	case status < http.StatusBadRequest, status == http.StatusTooManyRequests, status == http.StatusPaymentRequired:
+		return nil
+	case cause != nil:
+		return fmt.Errorf("status %d: %w", status, cause)
+	}
+	return fmt.Errorf("status %d: %s", status, http.StatusText(status))
 }

@@ -3,6 +3,7 @@ package llmproxy
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"net"
 	"net/http"
@@ -32,6 +33,9 @@ type Config struct {
 	Limiter   llm.Limiter
 	Pauser    door.Pauser
 	Logger    *slog.Logger
+	// Observe, if set, receives the result of each request. A limit's denial is no failure. upstream is empty
+	// if the request names none.
+	Observe func(upstream string, failure error)
 
 	// Secret seals the IDs of the objects that providers store. All nodes need the same.
 	Secret []byte
@@ -105,6 +109,7 @@ type target struct {
 type exchange struct {
 	customer
 	outcome     outcome // empty until the request is forwarded or refused
+	failure     error   // why it was refused, or has no usable response
 	models      allowedModels
 	pausable    pausableCall
 	filtersList bool // the response is a list of models, not all of which the customer may use
@@ -212,9 +217,13 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer func() {
 		out.extendDeadline() // for the end of the response, which the server writes
 		p.metrics.count(name, ex.outcome, out.status)
+		if p.cfg.Observe != nil {
+			p.cfg.Observe(name, failureOf(out.status, ex.failure))
+		}
 	}()
 	if denied := p.serve(out, r, t, path, ex); denied != nil {
 		ex.outcome = denied.outcome
+		ex.failure = errors.New(denied.message)
 		switch denied.status {
 		case http.StatusUnauthorized:
 			w.Header().Set("WWW-Authenticate", `Bearer realm="api"`)

@@ -215,6 +215,7 @@ func (o *Options) setUpLLMProxy(ls *listeners, n *node.Node) error {
 	cfg.Finalized = sealsIDs(n)
 	cfg.ApplyRecord = n.Customers().Identify
 	cfg.Pauser = n
+	cfg.Observe = ls.countModelCall
 	cfg.Keys, cfg.Limiter = n, ls.traces.Reservations(door.LLM, ls.counts[door.LLM].OfReservations(n))
 	cfg.Logger = o.node.Logger
 	cfg.Headers = ls.styles
