@@ -658,7 +658,17 @@ operations:
     body: ForgetMemberRequest
     returns: ForgottenMember
     errors: [400, 404, 409, 413, 415]
-  GET /v1/doctor: {id: diagnose, tag: Cluster, summary: Diagnose the cluster, returns: DoctorReport}
+  GET /v1/doctor:
+    id: diagnose
+    tag: Cluster
+    summary: Diagnose the cluster
+    parameters:
+      - name: policies
+        in: query
+        description: Also return the recent requests of each policy.
+        schema: {type: boolean}
+    returns: DoctorReport
+    errors: [400]
   GET /v1/ring: {id: getRing, tag: Cluster, summary: Get each member's share of the partitions, returns: RingStatus}
   GET /v1/ring/partitions: {id: listPartitions, tag: Cluster, summary: List the partitions, returns: PartitionList}
   GET /v1/leases: {id: listLeases, tag: Cluster, summary: List the leased keys, returns: LeasesStatus}

@@ -1018,7 +1018,22 @@ derived:
   doctor.Report:
     name: DoctorReport
     about: A diagnosis of the cluster.
-    fields: {well: There are no problems or warnings., findings: The most urgent come first.}
+    fields:
+      well: There are no problems or warnings.
+      findings: The most urgent come first.
+      period_seconds: The time that the counts in `policies` cover.
+  overview.PolicyActivity:
+    about: The recent requests of one policy at all nodes.
+    fields:
+      inline: It is a rate in code.
+      limits: The default limits, in words.
+      would_deny: Requests that limits in shadow mode would have denied.
+      unlimited: Requests for which the policy has no limit.
+      missing_key: Requests that lack a part of its key.
+      check_only: Requests that asked to consume nothing.
+      degraded: Requests that a fallback decided.
+      overridden: Requests under a per-key override.
+      keys: The number of different keys. Above about ten it is an estimate.
   doctor.Finding:
     about: An observation and its remedy.
     fields:

@@ -46,7 +46,7 @@ var wildcard = regexp.MustCompile(`\{\w+\}`)
 
 // generalHeaders need no description.
 var generalHeaders = []string{
-	"Accept", "Cache-Control", "Content-Type", "Content-Security-Policy", "Referrer-Policy", "Vary",
+	"Accept", "Cache-Control", "Connection", "Content-Type", "Content-Security-Policy", "Referrer-Policy", "Vary",
 	"Www-Authenticate", "X-Content-Type-Options",
 }
 
@@ -195,7 +195,7 @@ func (c *contract) checkRequest(x exchange, body string) (err error) {
 func parameterJSON(spec jsonObject, values []string) string {
 	var value any = values[0]
 	switch spec["schema"].(jsonObject)["type"] {
-	case "integer":
+	case "integer", "boolean":
 		return values[0]
 	case "array":
 		value = values
