@@ -33,7 +33,8 @@ func TestHealth(t *testing.T) {
 		{func(o *Overview) { lose(o); o.History.DeniedByRule[Steps-9] = 1 }, "It is not the cause."},
 	} {
 		flat := func(rate float64) []float64 { return slices.Repeat([]float64{rate}, Steps) }
-		o := &Overview{AskedAt: "n0", Time: now, History: History{flat(100), flat(1), flat(0), flat(0)}}
+		history := History{Admitted: flat(100), Denied: flat(1), ByRule: flat(0), DeniedByRule: flat(0)}
+		o := &Overview{AskedAt: "n0", Time: now, History: history}
 		for i := range 5 {
 			o.Nodes = append(o.Nodes, Node{Name: fmt.Sprint("n", i), State: "active", Listed: true, Digest: "same"})
 		}
