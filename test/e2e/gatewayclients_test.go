@@ -95,7 +95,8 @@ policies: {web: {when: {route: "/pages/*"}, key: [route], limits: {requests: 1/d
 	headers := []string{"X-API-Key: a\x01\r\n", "Authorization: \x7f\r\n", "X-API-Key: \xff\r\n"}
 	for i := range 10 {
 		headers = append(headers,
-			"X-API-Key: "+strings.Repeat("a", 13500+200*i)+"\r\n", strings.Repeat("X-API-Key: a\r\n", 90+i))
+			"X-API-Key: "+strings.Repeat("a", 13500+200*i)+"\r\n", strings.Repeat("X-API-Key: a\r\n", 90+i),
+			strings.Repeat("X-Other: "+strings.Repeat("a", 170+i)+"\r\n", 75))
 	}
 	for name := range gateways {
 		t.Run(name, func(t *testing.T) {
@@ -106,6 +107,25 @@ policies: {web: {when: {route: "/pages/*"}, key: [route], limits: {requests: 1/d
 			for _, header := range headers {
 				if status := rawStatus(t, "127.0.0.1", at, "/pages/"+name, header); status < http.StatusBadRequest {
 					t.Errorf("%.30q (%d bytes): status %d", header, len(header), status)
+				}
+			}
+		})
+	}
+}
+
+func TestGatewaysPassCustomHeaders(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
+	service := newBackend(t)
+	d := start(t, "--auth-attribute", "user=Account", "--policy", file(t, "limits.yaml", `
+version: 1
+policies: {web: {when: {user: present}, key: [user], limits: {requests: 1/d}}}`))
+	for name := range gateways {
+		t.Run(name, func(t *testing.T) {
+			at := runGatewayBehind(t, name, "", false, d, service.addr)
+			for _, want := range []int{http.StatusOK, http.StatusTooManyRequests} {
+				if got := rawStatus(t, "127.0.0.1", at, "/", "Account: "+name+"\r\n"); got != want {
+					t.Errorf("status %d, want %d", got, want)
 				}
 			}
 		})

@@ -2,6 +2,12 @@
 local timeout = 1000 -- ms: the proxy gives up before, since a request that is late here is sent again, and counts twice
 -- The access token from drossel token new, required if the node listens beyond loopback.
 local token = os.getenv("DROSSEL_TOKEN") or ""
+-- The node gets all of a request's headers but these.
+local omitted = {}
+for _, name in ipairs{"accept-encoding", "connection", "content-length", "cookie", "expect", "host", "keep-alive", "te", "trailer",
+	"transfer-encoding", "upgrade"} do
+	omitted[name] = true
+end
 
 -- Appends the peer to the lines of X-Forwarded-For. The node reads only that last address, unless its
 -- --trusted-networks names it as a load balancer.
@@ -14,28 +20,29 @@ end
 -- Returns a status if the headers cannot be sent to a node. The call would fail, and the request pass without a limit.
 local function refusal(headers)
 	local lines, bytes = 0, 0
-	for _, values in pairs(headers) do
+	for name, values in pairs(headers) do
 		for _, value in pairs(values) do
 			if value:find("[\0-\8\10-\31\127]") then return 400 end
 			lines = lines + 1
-			bytes = bytes + #value
+			bytes = bytes + #name + #value
 		end
 	end
-	if lines > 20 or bytes > 14000 then return 431 end -- within the defaults of tune.http.maxhdr and tune.bufsize
+	if lines > 80 or bytes > 14000 then return 431 end -- within the defaults of tune.http.maxhdr and tune.bufsize
 end
 
 local function drossel(txn)
 	local client = txn.http:req_get_headers()
 	local host = (txn.f:req_fhdr("host") or ""):gsub(":%d*$", "") -- without a port, which clients could vary
-	-- Set every header that the node reads, so that clients cannot spoof them.
+	-- Set the headers that the node reads by default, so that clients cannot spoof them.
 	local headers = {
 		["x-forwarded-for"] = {forwarded_for(client["x-forwarded-for"], txn.f:src())},
 		["x-forwarded-method"] = {txn.f:method()},
 		["x-forwarded-uri"] = {txn.f:pathq()},
 		["x-forwarded-host"] = {host},
-		["x-api-key"] = client["x-api-key"], -- if there are two, the node has to see both
-		["authorization"] = client["authorization"],
 	}
+	for name, values in pairs(client) do -- for --auth-attribute
+		if not headers[name] and not omitted[name] then headers[name] = values end
+	end
 	local status = refusal(headers)
 	if status then return txn:done(txn:reply{status = status}) end
 	headers["x-drossel-token"] = {token}

@@ -39,6 +39,10 @@ func (w *Watcher) Unreadable(policies *policy.Set, configured map[string]string)
 		case header == "":
 			g.Remedy = fmt.Sprintf("Only gateways call, and /v1/auth reads %q from no header: "+
 				"add --auth-attribute %s=HEADER.", name, name)
+			if name != keyAttribute {
+				g.Remedy += " The gateway must overwrite that header, or clients choose their own limit. " +
+					"To take the user, tenant and tier from API keys instead, add api_keys to the policies."
+			}
 		case name == keyAttribute && w.sawAPIKeyHeader.Load() && !strings.Contains(strings.ToLower(header), "x-api-key"):
 			g.Remedy = fmt.Sprintf("Requests have the header X-API-Key, but --auth-attribute reads %q from %s: "+
 				"correct the flag.", name, header)
