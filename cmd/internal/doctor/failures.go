@@ -33,7 +33,7 @@ const (
 	fixCaller  = "Correct the caller or the policies. A caller that fails open does not limit these requests."
 	fixCluster = "Fix the findings about members, latency, memory and Redis."
 	fixSpool   = "Fix the receiver, free disk space, or raise --usage-spool-bytes. The node's log has the error."
-	resend     = "They are kept in refused.jsonl. Fix the cause, and then rename the file as the node's log says."
+	resend     = "They are kept in refused.jsonl. Fix the cause, and then rename the file as described in the node's log."
 )
 
 // rules has the rule for each kind of counter that nodes report.
