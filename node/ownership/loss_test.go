@@ -155,3 +155,18 @@ func TestOwnerlessPartitionIsTakenOver(t *testing.T) {
 		t.Errorf("it asks %s, want for both partitions", said(got...))
 	}
 }
+
+func TestLastMemberInheritsFromItsFormerIncarnation(t *testing.T) {
+	for seed := range uint64(8) {
+		w := newWorld(setting(seed, 3*sec))
+		w.boot(2)
+		w.run(w.now + sec)
+		h := w.hosts[name(0)]
+		h.m.renew(h.time(), "it was confirmed lost")
+		h.flush()
+		w.after(w.between(0, 200*ms), func() { w.leave(name(1)) })
+		w.run(w.now + 3*sec)
+		w.eventually(t, 10*sec)
+		w.sound(t)
+	}
+}
