@@ -251,7 +251,7 @@ func showsSignals(b *browser, page string) {
 	b.shows("A limit in shadow mode would have denied this request.")
 	b.fits("shadow")
 	b.open(page + "#/usage")
-	b.shows("over five times a busy day")
+	b.shows("over five times one of their recent busy days")
 	b.fits("unusual")
 	b.focus("#find")
 	b.enter(quotedTenant)

@@ -6,9 +6,13 @@ import (
 	"os"
 	"runtime"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 )
+
+// assignedAddresses has the results of freeAddress. The kernel offers a port again until a daemon listens there.
+var assignedAddresses sync.Map
 
 // freeAddress returns an address that stays free for TCP and UDP: nothing else uses its ip.
 func freeAddress(t *testing.T) string {
@@ -23,6 +27,9 @@ func freeAddress(t *testing.T) string {
 		t.Fatal(err)
 	}
 	defer l.Close()
+	if _, assigned := assignedAddresses.LoadOrStore(l.Addr().String(), true); assigned {
+		return freeAddress(t)
+	}
 	return l.Addr().String()
 }
 
