@@ -203,13 +203,14 @@ func TestOutgoingBacklogStaysLocal(t *testing.T) {
 			l := newOutgoingLoad(t, []*daemon{d}, 0)
 			atStart := checks()
 			kill := l.start(t, language, queued, 19, 3600)
-			waitEvery(t, 20*time.Millisecond, "20 answers", func() bool { return l.answered.Load() >= 20 })
+			// Queueing the calls stalls the worker, which then repeats some checks for about 8 s.
+			waitEvery(t, 20*time.Millisecond, "220 answers", func() bool { return l.answered.Load() >= 220 })
 			before := checks()
 			began := time.Now()
-			waitEvery(t, 20*time.Millisecond, "200 answers", func() bool { return l.answered.Load() >= 200 })
+			waitEvery(t, 20*time.Millisecond, "400 answers", func() bool { return l.answered.Load() >= 400 })
 			rates = append(rates, (checks()-before)/time.Since(began).Seconds())
 			kill()
-			t.Logf("%s, %d queued: %.0f checks until the 20th answer, then %.1f a second; %d answers",
+			t.Logf("%s, %d queued: %.0f checks until the 220th answer, then %.1f a second; %d answers",
 				language, queued, before-atStart, rates[len(rates)-1], l.answered.Load())
 		}
 		if rates[0] == 0 || rates[1] > 1.05*rates[0] { // the window denies a few calls briefly
