@@ -1590,7 +1590,7 @@ local releases = action == "give" and hold > 0
 if action == "refund" or releases then
 	local costs = {}
 	for i = 1, n do costs[i] = limits[i].cost end
-	refund(releases and taken_at or now - taken_at, costs, not releases and taken_at > 0)
+	refund(releases and taken_at or now - taken_at, costs)
 end
 
 if marks and action == "give" then

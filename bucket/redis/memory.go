@@ -253,13 +253,9 @@ func (g *groupState) single(i int) bucket.Group {
 	return bucket.Group{Limits: g.Limits[i : i+1], States: g.States[i : i+1], Wall: g.Wall, Log: g.Log}
 }
 
-// refund refunds a check. Other windows of its limits keep the cost of an earlier check.
+// refund refunds a check.
 func (g *groupState) refund(now bucket.Instant, a *Ask) {
-	if taken := now - bucket.Instant(a.agoMicros())*bucket.Instant(time.Microsecond); taken < now {
-		g.refundActive(now, taken, a.Costs)
-	} else {
-		g.refundAll(now, now, a.Costs)
-	}
+	g.refundAll(now, now-bucket.Instant(a.agoMicros())*bucket.Instant(time.Microsecond), a.Costs)
 }
 
 // refundAll refunds costs that were charged at the instant taken, to active and inactive limits.

@@ -34,12 +34,11 @@ func (t *Table) RefundTaken(
 	return t.refundCheck(p, id, g, now, taken, tokens, perLimit)
 }
 
-// refundCheck refunds a check. Inactive limits keep the cost of an earlier check, because their
-// windows may have started after it and counted only part of it, or none.
+// refundCheck refunds a check, in all the windows that it was charged to.
 func (t *Table) refundCheck(
 	p *partition, id bucket.ID, g *Group, now, taken bucket.Instant, tokens int64, perLimit []int64,
 ) (d bucket.Decision, which int, err error) {
-	return t.refund(p, id, g, now, taken, tokens, perLimit, (*Group).isNewerThan, taken >= now)
+	return t.refund(p, id, g, now, taken, tokens, perLimit, (*Group).isNewerThan, true)
 }
 
 // refund returns tokens. keeps reports whether the slot's limits stay. With inactiveToo, the inactive

@@ -208,7 +208,7 @@ func (m *Model) Check(r Request) Answer {
 
 // Refund undoes a check that was admitted some time ago, on the bill of that time, and in the limits that
 // the request has had since then, in the same window, at their lowest cost since. Their other windows
-// keep an earlier charge. After a change of its API key, the request may have had any tier. The node that
+// follow. If its API key was listed again since, the request may have had any tier. The node that
 // is asked knows only the revisions within its uptime. A refund is never denied.
 func (m *Model) Refund(r Request, ago, uptime time.Duration) Answer {
 	r, valid := m.identifyEnded(r, uptime)
@@ -221,13 +221,16 @@ func (m *Model) Refund(r Request, ago, uptime time.Duration) Answer {
 	}
 	var configs []Config // since the check, oldest first
 	retiered, removed := false, false
-	owner, _ := m.formerOwner(r.APIKey, uptime)
+	tiers := []string{r.Tier} // since the check
 	for _, rev := range m.earlier {
 		if m.now.Sub(rev.until) < min(ago, uptime) {
 			configs = append(configs, rev.Config)
 			// Removing a key changes no tier, but listing it again may.
 			then, listed := rev.APIKeys[r.APIKey]
-			retiered = retiered || (listed && (removed || then != owner))
+			retiered = retiered || (listed && removed)
+			if listed {
+				tiers = append(tiers, then.Tier)
+			}
 			removed = !listed
 		}
 	}
@@ -241,17 +244,16 @@ func (m *Model) Refund(r Request, ago, uptime time.Duration) Answer {
 		}
 		lacked := func(c Config) bool {
 			p, as := c.find(d.id.policy), r
-			return !c.asks(r, p.Name) || slices.ContainsFunc(append(p.tierNames(), r.Tier), func(tier string) bool {
+			return !c.asks(r, p.Name) || slices.ContainsFunc(append(p.tierNames(), tiers...), func(tier string) bool {
 				as.Tier = tier
-				return (retiered || tier == r.Tier) && !hasWindow(m.limits(p, as), d.limit)
+				return (retiered || slices.Contains(tiers, tier)) && !hasWindow(m.limits(p, as), d.limit)
 			})
 		}
-		if ago == 0 {
+		continuous := !slices.ContainsFunc(configs, lacked) && !m.gained[d.id].After(at) && !m.wasReset(d.id, at)
+		if ago == 0 || continuous {
 			for _, c := range m.usage[d.id] {
 				c.refund(d.cost, at)
 			}
-		} else if !slices.ContainsFunc(configs, lacked) && !m.gained[d.id].After(at) && !m.wasReset(d.id, at) {
-			d.refund(d.cost, at)
 		}
 	}
 	m.remember("refund", r, admission{})

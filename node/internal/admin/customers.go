@@ -50,7 +50,7 @@ func (cs *Customers) Change(ctx context.Context, changes []policy.CustomerChange
 			return "", nil
 		}
 		*after = c.Apply(before[j])
-		return keystore.CustomerText(ids[j], after), err
+		return withFormerTier(cs.cl, text, keystore.CustomerText(ids[j], after)), err
 	})
 	records, unchanged := make([]audit.Record, len(ids)), make([]bool, len(ids))
 	for j, i := range indexes {

@@ -32,7 +32,11 @@ func (a *APIKeys) ownersOfRevoked(changes []transport.Entry, previous map[bucket
 		was := previous[e.ID]
 		if k, err := keystore.ReadAPIKey(was.Text); err == nil {
 			ended := apikeys.Ended(k, a.cl.TimeOfDay())
-			ended.CreatedAt = time.UnixMicro(int64(was.Number)).Add(time.Second) // it is stored in whole seconds
+			changed := time.UnixMicro(int64(was.Number))
+			if a.cl.Finalized(cluster.Version4) {
+				_, changed = keystore.FormerTier(was.Text)
+			}
+			ended.CreatedAt = changed.Add(time.Second) // it is stored in whole seconds
 			all = append(all, a.store.RevokedEntry(e.ID, &ended))
 		}
 	}

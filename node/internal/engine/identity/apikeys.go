@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/engine/record"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
 	"github.com/drossel-dev/drossel/node/internal/settings/apikeys"
+	"github.com/drossel-dev/drossel/node/internal/settings/keystore"
 )
 
 // maxLookups bounds the concurrent lookups of keys that this node has not seen lately, so that a caller
@@ -73,7 +75,7 @@ func (a *apiKeys) identify(
 	}
 	req.Identify(k)
 	if req.Ago > 0 && k != nil && !revoked && set.Policies.HasTiers() && set.Policies.APIKey(k.Hash) == nil {
-		a.noteStored(ctx, set, a.storeID(k.Hash), k.Hash, req.Ago)
+		a.noteStored(ctx, set, a.storeID(k.Hash), k.Hash, "", req.Ago)
 	}
 	if decided = keys.Denies(v) && !set.Exempts(req); decided {
 		a.deny(set, v, req, d)
@@ -81,18 +83,22 @@ func (a *apiKeys) identify(
 	return decided
 }
 
-// noteStored notifies the rules if the entry id was rewritten after the check that is being refunded,
-// or so shortly before it that a node may still have used the key's former tier. If the key's owner
-// does not answer, noteStored assumes that it was.
+// noteStored notifies the rules if the entry id changed its tier after the check that is being refunded,
+// or so shortly before it that a node may still have used the former tier. ownTier is the request's tier
+// while the entry has none. If the entry's owner does not answer, the check may have had any tier.
 func (a *apiKeys) noteStored(
-	ctx context.Context, set *rules.Set, id bucket.ID, h policy.KeyHash, checkedAgo time.Duration,
+	ctx context.Context, set *rules.Set, id bucket.ID, h policy.KeyHash, ownTier string, checkedAgo time.Duration,
 ) {
 	ctx, cancel := context.WithTimeout(ctx, a.cl.LookupTimeout(ctx, a.cl.PartitionOf(id))/2)
 	defer cancel()
-	if e, _, err := a.store.Get(ctx, id); err != nil {
-		set.NoteStoredKey(h, 0)
-	} else {
-		noteChange(set, h, time.UnixMicro(int64(e.Number)), checkedAgo)
+	switch e, _, err := a.store.Get(ctx, id); {
+	case err != nil:
+		set.NoteFormerTier(h, rules.AnyTier, 0)
+	case e.Text == "", !a.cl.Finalized(cluster.Version4): // the entry cannot name its former tier
+		noteChange(set, h, rules.AnyTier, time.UnixMicro(int64(e.Number)), checkedAgo)
+	default:
+		tier, until := keystore.FormerTier(e.Text)
+		noteChange(set, h, cmp.Or(tier, ownTier), until, checkedAgo)
 	}
 }
 

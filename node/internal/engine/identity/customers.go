@@ -35,6 +35,7 @@ func (c *customers) identify(
 	found := c.find(ctx, id, c.cl.LookupTimeout)
 	suspended := found.Customer != nil && found.Customer.Suspended
 	ended := suspended && (set.HasEnded(req, op == Reserve) || isLateCharge(op, set, req))
+	ownTier := req.Attribute(policy.TierAttribute)
 	if c.denies(set, found, req, ended, d) {
 		return true
 	}
@@ -49,7 +50,7 @@ func (c *customers) identify(
 			sender.Hash = policy.HashKey(id)
 		}
 		req.User = &sender
-		c.keys.noteStored(ctx, set, keystore.CustomerID(c.cl, id), sender.Hash, req.Ago)
+		c.keys.noteStored(ctx, set, keystore.CustomerID(c.cl, id), sender.Hash, ownTier, req.Ago)
 	}
 	return false
 }

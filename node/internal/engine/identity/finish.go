@@ -71,18 +71,17 @@ func (a *apiKeys) findEnded(
 		defer cancel()
 		k, err := a.store.RevokedKey(ctx, id)
 		if k != nil && req.Ago > 0 {
-			noteChange(set, hash, k.CreatedAt, req.Ago)
+			noteChange(set, hash, rules.AnyTier, k.CreatedAt, req.Ago)
 		}
 		return k, err
 	}
 	return nil, nil
 }
 
-// noteChange notifies the rules if a key that was changed at the given time may have had another tier
-// for a check.
-func noteChange(set *rules.Set, h policy.KeyHash, at time.Time, checkedAgo time.Duration) {
+// noteChange notifies the rules if a tier that a key left at the given time may have applied to a check.
+func noteChange(set *rules.Set, h policy.KeyHash, tier string, at time.Time, checkedAgo time.Duration) {
 	if ago := time.Since(at) - apikeys.UsableFor; ago < checkedAgo {
-		set.NoteStoredKey(h, ago)
+		set.NoteFormerTier(h, tier, ago)
 	}
 }
 

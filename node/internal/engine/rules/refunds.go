@@ -190,9 +190,14 @@ func (p *Plan) refundable(req *policy.Request, cost int64, each []int64) (int64,
 			}
 		}
 	}
-	if req.User != nil && p.Rule != nil && b.tierChanges.since(req.User.Hash, checked) {
+	if req.User != nil && p.Rule != nil {
+		former := b.tierChanges.since(req.User.Hash, checked)
 		for _, revision := range append(revisions, p.Rule.Policy) {
-			for _, tier := range tierNames(revision) {
+			tiers := former
+			if slices.Contains(former, AnyTier) {
+				tiers = tierNames(revision)
+			}
+			for _, tier := range tiers {
 				tierReq := inTier(req, tier)
 				compare(revision, &tierReq)
 			}

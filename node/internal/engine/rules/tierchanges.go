@@ -10,40 +10,54 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// tierChanges records when API keys last changed their tier. The previous tier of a stored key is
-// unknown, so the refund of an earlier check assumes that it may have been any tier.
+// AnyTier stands for a former tier that is unknown. No tier has this name.
+const AnyTier = "\x00"
+
+// tierChanges records when API keys and customers left their tiers.
 type tierChanges struct {
 	mu      sync.Mutex
-	at      map[policy.KeyHash]bucket.Instant
-	evicted *bucket.Instant // the latest change among the keys that were evicted
+	at      map[policy.KeyHash]map[string]bucket.Instant // by key and tier
+	evicted *bucket.Instant                              // the latest change among the keys that were evicted
 }
 
 const maxTierChanges = 1 << 16
 
-func (r *tierChanges) record(h policy.KeyHash, at bucket.Instant) {
+func (r *tierChanges) record(h policy.KeyHash, tier string, at bucket.Instant) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.at) == maxTierChanges {
 		latest := at
-		for _, other := range r.at {
-			latest = max(latest, other)
+		for _, tiers := range r.at {
+			for _, other := range tiers {
+				latest = max(latest, other)
+			}
 		}
 		r.at, r.evicted = nil, &latest
 	}
 	if r.at == nil {
-		r.at = make(map[policy.KeyHash]bucket.Instant)
+		r.at = make(map[policy.KeyHash]map[string]bucket.Instant)
 	}
-	if earlier, known := r.at[h]; !known || at > earlier {
-		r.at[h] = at
+	if r.at[h] == nil {
+		r.at[h] = make(map[string]bucket.Instant)
+	}
+	if earlier, known := r.at[h][tier]; !known || at > earlier {
+		r.at[h][tier] = at
 	}
 }
 
-// since reports whether the key's tier may have changed after the given instant.
-func (r *tierChanges) since(h policy.KeyHash, check bucket.Instant) bool {
+// since returns the tiers that a key has left after the given instant. They may include AnyTier.
+func (r *tierChanges) since(h policy.KeyHash, check bucket.Instant) (tiers []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	at, known := r.at[h]
-	return known && at > check || r.evicted != nil && *r.evicted > check
+	if r.evicted != nil && *r.evicted > check {
+		return []string{AnyTier}
+	}
+	for tier, at := range r.at[h] {
+		if at > check {
+			tiers = append(tiers, tier)
+		}
+	}
+	return tiers
 }
 
 func (r *tierChanges) clear() {
@@ -56,18 +70,19 @@ func (r *tierChanges) clear() {
 func (r *tierChanges) recordListed(previous, next *policy.Set, now bucket.Instant) {
 	if keys := next.APIKeys(); keys != nil {
 		for _, k := range keys.Keys {
-			if prev := previous.APIKey(k.Hash); prev == nil || prev.Tier != k.Tier {
-				r.record(k.Hash, now)
+			if prev := previous.APIKey(k.Hash); prev == nil {
+				r.record(k.Hash, AnyTier, now)
+			} else if prev.Tier != k.Tier {
+				r.record(k.Hash, prev.Tier, now)
 			}
 		}
 	}
 }
 
-// NoteStoredKey records that a stored API key may have had a different tier until the given time
-// ago.
-func (s *Set) NoteStoredKey(h policy.KeyHash, ago time.Duration) {
+// NoteFormerTier records that a stored API key or a customer had a tier until the given time ago.
+func (s *Set) NoteFormerTier(h policy.KeyHash, tier string, ago time.Duration) {
 	if b := s.builder; b.Now != nil {
-		b.tierChanges.record(h, b.Now()-bucket.Instant(ago))
+		b.tierChanges.record(h, tier, b.Now()-bucket.Instant(ago))
 	}
 }
 

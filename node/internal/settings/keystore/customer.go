@@ -12,7 +12,10 @@ import (
 // the ID, the tier, and two bytes: the billing day and the flags.
 const customerSpace = " customers"
 
-const suspendedFlag = 1
+const (
+	customerParts = 3
+	suspendedFlag = 1
+)
 
 // CustomerID returns the ID under which a customer's record is stored.
 func CustomerID(cl *cluster.Cluster, customer string) bucket.ID {
@@ -39,7 +42,10 @@ func ReadCustomer(text string) (*policy.Customer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if name.Policy != customerSpace || len(name.Parts) < 3 || len(name.Parts[2]) < 2 || name.Parts[2][0] > 31 {
+	if name.Policy != customerSpace || len(name.Parts) < customerParts {
+		return nil, errName
+	}
+	if len(name.Parts[2]) < 2 || name.Parts[2][0] > 31 {
 		return nil, errName
 	}
 	day, flags := name.Parts[2][0], name.Parts[2][1]

@@ -18,7 +18,7 @@ import (
 const revokedSpace = " revoked_keys"
 
 // RevokedEntry returns the entry that remembers k, whose own entry was id. k.ExpiresAt is when the key
-// stopped working, and k.CreatedAt when it was last changed.
+// stopped working, and k.CreatedAt when its tier may last have changed.
 func (l *Limits) RevokedEntry(id bucket.ID, k *policy.APIKey) transport.Entry {
 	return keyEntry(revokedSpace, l.nameID(id), k)
 }
