@@ -59,6 +59,38 @@ func (e *evidence) latest() (latest *record) {
 	return latest
 }
 
+// isNew reports whether a partition opens for the first time in a new cluster, empty or from a backup. Its nodes
+// have a history already if they lost their quorum, or were restarted, while they were loading.
+func (e *evidence) isNew(m mark, part int) bool {
+	if !m.interrupted {
+		return false
+	}
+	if e.latest() == nil {
+		return true
+	}
+	if len(m.nodes(read)) < len(m.disks) { // a disk that was not read may have had it
+		return false
+	}
+	for _, r := range e.reports {
+		if r.mayHaveHeld(part) {
+			return false
+		}
+	}
+	return true
+}
+
+// mayHaveHeld reports whether the node's disk may ever have had the complete settings of a partition.
+func (r *report) mayHaveHeld(part int) bool {
+	switch {
+	case !r.HasDisk, r.Opaque, r.Past.Created == 0: // it has no record of its whole life
+		return true
+	case r.Past.Claim.Partitions.has(part), r.Current.Claim.Partitions.has(part):
+		return true
+	}
+	isFirstProcess := r.Past.Created == startOf(uint64(r.Boot))
+	return !isFirstProcess && r.Past.Claim.Incarnation != 0
+}
+
 // isVolatile reports whether a node is known or presumed to have no data directory.
 func (e *evidence) isVolatile(node string) bool {
 	anyDisk := false

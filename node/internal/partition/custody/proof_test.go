@@ -104,3 +104,35 @@ func TestRosterOfOlderReleaseNamesTheRemainingMembers(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 }
+
+// A restored partition that is not taken for new keeps the origin of its backup, and hides later usage.
+func TestNewAfterInterruptedFirstStart(t *testing.T) {
+	const first, second = 1_000_000_000, 9_000_000_000 // when processes started
+	loading := record{Node: "a", Created: startOf(first), Written: 2000, Members: []string{"a"}}
+	holding := func(part int) record {
+		r := loading
+		r.Claim.Incarnation = first
+		r.Claim.Partitions.add(part)
+		return r
+	}
+	for name, c := range map[string]struct {
+		boot int64
+		past record
+		disk diskState
+		want bool
+	}{
+		"undisturbed":                     {first, record{Node: "a", Created: startOf(first)}, read, true},
+		"stalled":                         {first, loading, read, true},
+		"stalled after another partition": {first, holding(1), read, true},
+		"restarted while loading":         {second, loading, read, true},
+		"stalled after this partition":    {first, holding(0), read, false},
+		"restarted after loading":         {second, holding(1), read, false},
+		"upgraded":                        {second, record{Node: "a", Members: []string{"a"}}, read, false},
+		"a disk was given up":             {first, loading, givenUp, false},
+	} {
+		e := evidence{reports: map[string]*report{"a": {HasDisk: true, Boot: c.boot, Past: c.past, Current: c.past}}}
+		if got := e.isNew(mark{interrupted: true, disks: map[string]disk{"a": {state: c.disk}}}, 0); got != c.want {
+			t.Errorf("%s: isNew = %t, want %t", name, got, c.want)
+		}
+	}
+}

@@ -264,7 +264,7 @@ func (r *Round) Conclude(part int) {
 	}
 	e.isolated = e.isolated || t.IsIsolated()
 	if len(read) > 0 && e.isComplete(p.after, part, read) {
-		isNew := p.after.interrupted && e.latest() == nil
+		isNew := e.isNew(p.after, part)
 		if isNew && t.current.Founded == 0 {
 			t.current.Founded = e.now
 			t.encoded = nil
