@@ -57,8 +57,13 @@ is unreadable.`,
 				}
 			}
 			r := v.Report()
-			if err := printReport(cmd.OutOrStdout(), &r, asJSON); err != nil || r.IsWhole() {
+			if err := printReport(cmd.OutOrStdout(), &r, asJSON); err != nil {
 				return err
+			}
+			if err := strandedIn(paths); err != nil {
+				fmt.Fprintln(cmd.ErrOrStderr(), "drossel:", err)
+			} else if r.IsWhole() {
+				return nil
 			}
 			return &cli.ExitError{Code: cli.ExitNo}
 		},

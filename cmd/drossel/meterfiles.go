@@ -46,10 +46,7 @@ of events, a file or a pattern. The node may be running.`,
 					missing = errors.Join(missing, err)
 				}
 			}
-			for _, path := range paths {
-				missing = errors.Join(missing, strandedUsage(path), strandedUsage(filepath.Join(path, "usage")))
-			}
-			if err := errors.Join(missing, out.Flush()); err != nil {
+			if err := errors.Join(missing, strandedIn(paths), out.Flush()); err != nil {
 				return cli.Unknown(err)
 			}
 			return nil
@@ -58,6 +55,14 @@ of events, a file or a pattern. The node may be running.`,
 	cmd.Flags().Bool("json", true, "")
 	cmd.Flags().Lookup("json").Hidden = true // every command accepts it, and events are always JSON
 	return cmd
+}
+
+// strandedIn is strandedUsage for paths that may be data directories.
+func strandedIn(paths []string) (err error) {
+	for _, path := range paths {
+		err = errors.Join(err, strandedUsage(path), strandedUsage(filepath.Join(path, "usage")))
+	}
+	return err
 }
 
 // strandedUsage returns an error if a usage directory has a journal or a spool that no running node will deliver.
@@ -74,8 +79,8 @@ func strandedUsage(dir string) error {
 	if isStopped, _ := lock.TryRLock(); !isStopped {
 		return nil
 	}
-	return fmt.Errorf("the export is incomplete: the node of %s has ended before it delivered all usage; "+
-		"start it on this disk, stop it with SIGTERM, and export again", dir)
+	return fmt.Errorf("the events are incomplete: the node of %s has ended before it delivered all usage; "+
+		"start it on this disk, stop it with SIGTERM, and try again", dir)
 }
 
 // eventFiles expands patterns, which no shell does in a container, and directories.

@@ -11,11 +11,14 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/gofrs/flock"
 )
 
 // Files is a Sink that writes JSON lines to files named usage-DAY-NUMBER.jsonl. It starts a new
 // file each UTC day, and files are kept unless Config.Retention is set. Events that are resent after
-// a crash are not written twice. Only one Meter may write to a directory.
+// a crash are not written twice. If several Meters share a directory, they take turns, and
+// a crash may repeat events.
 type Files struct {
 	// Dir is the directory. It is created if necessary.
 	Dir string
@@ -32,12 +35,22 @@ const fileName = "usage-%10s-%04d.jsonl"
 func (f *Files) path() string { return filepath.Join(f.Dir, fmt.Sprintf(fileName, f.day, f.number)) }
 
 // Send implements Sink.
-func (f *Files) Send(_ context.Context, events []Event) (_ []Refusal, err error) {
+func (f *Files) Send(ctx context.Context, events []Event) (_ []Refusal, err error) {
 	defer func() {
 		if err != nil {
 			f.day, f.number = "", 0
 		}
 	}()
+	if err := os.MkdirAll(f.Dir, 0o750); err != nil {
+		return nil, err
+	}
+	// Without the lock, nodes on a shared volume would overwrite each other's events.
+	lock := flock.New(filepath.Join(f.Dir, ".lock"), flock.SetFlag(os.O_CREATE|os.O_RDWR))
+	defer lock.Close()
+	_, _ = lock.TryLockContext(ctx, 10*time.Millisecond) // a file system without locks still serves one node
+	if ctx.Err() != nil && !lock.Locked() {
+		return nil, ctx.Err()
+	}
 	if f.number == 0 {
 		last, err := f.resume()
 		if err != nil {
@@ -59,9 +72,6 @@ func (f *Files) Send(_ context.Context, events []Event) (_ []Refusal, err error)
 // resume finds the latest file, truncates an incomplete line at its end, and returns its last
 // complete line.
 func (f *Files) resume() (last []byte, err error) {
-	if err := os.MkdirAll(f.Dir, 0o750); err != nil {
-		return nil, err
-	}
 	files, err := listFiles(f.Dir)
 	if err != nil || len(files) == 0 {
 		return nil, err

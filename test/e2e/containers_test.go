@@ -49,6 +49,7 @@ func TestStateWithoutShellOrTemporaryFiles(t *testing.T) {
 	run(t, "meter", "export", dir).wants(t, 0)
 	d.kill(t)
 	run(t, "meter", "export", dir).wants(t, 2, "incomplete")
+	run(t, "meter", "verify", dir).wants(t, 1, "incomplete")
 }
 
 func TestSecretsInEnvironment(t *testing.T) {
