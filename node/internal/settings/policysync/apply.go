@@ -20,6 +20,9 @@ import (
 // *UnknownWordsError.
 func (s *Syncer) Apply(ctx context.Context, name, text string, force bool) (policy.Applied, error) {
 	set, err := policy.Parse(name, []byte(text))
+	if err == nil && !force {
+		err = keepsBalances(s.State().Set, set)
+	}
 	if err != nil {
 		s.Refused.Add(1)
 		return policy.Applied{}, err

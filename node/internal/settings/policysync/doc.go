@@ -17,6 +17,7 @@
 //	history.go     the known revisions, and the policies in force
 //	apply.go       apply, roll back and withdraw
 //	exchange.go    comparing with peers and fetching from them
+//	balances.go    changes that would misread credits
 //	lastgood.go    substitute policies for a source that fails at startup
 //	language.go    peers that do not support a field of the policies
 //	conflicts.go   peers whose own policies have the same names and other limits

@@ -125,6 +125,9 @@ func (s *Syncer) SetOwn(own Policies) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := *s.state.Load()
+	if err := keepsBalances(next.Own.Set, own.Set); err != nil {
+		return err
+	}
 	own.Source.Revision = risingRevision(next.Own, own)
 	next.Failure, next.substituted = nil, false
 	changed := next.Own.Set.Text() != own.Set.Text()
