@@ -1,12 +1,13 @@
 import type { FastifyReply, FastifyRequest } from "fastify";
 
 import type { Drossel } from "./client.js";
+import { isClosed } from "./connection.js";
 import type { Decision } from "./decision.js";
 import { asError } from "./errors.js";
 import { guard } from "./guard.js";
 import type { LimitOptions } from "./limit-options.js";
 import { patternOf } from "./route-pattern.js";
-import { isClosed, onEnd } from "./server-response.js";
+import { onEnd } from "./server-response.js";
 
 export interface FastifyOptions extends LimitOptions<FastifyRequest> {
   /** Responds to a denied request with `reply.send`. The status and the rate limit headers are already set. */

@@ -4,15 +4,17 @@ import type { Drossel } from "./client.js";
 import { type Decision, type HttpResponse, type Identity, UNAVAILABLE } from "./decision.js";
 import { DrosselError } from "./errors.js";
 import { UNKNOWN_MOUNT } from "./express-mounts.js";
-import { type Derive, type LimitOptions, validate } from "./limit-options.js";
+import { type Derive, emptyOption, type LimitOptions, validate } from "./limit-options.js";
 import { checkTypes } from "./options.js";
 import { attemptEnder, type Ender, reservationEnder } from "./outcome.js";
 import { noteRequest } from "./rate-names.js";
 import { amounts, ANY_WAIT_MS, type CheckOptions, encode, type Encoded, type HttpRequest } from "./request.js";
 import type { Held, Reservation } from "./reservation.js";
-import { callerLine, RouteRate } from "./route-rate.js";
+import { callerLine, ratesCollide, RouteRate } from "./route-rate.js";
 import { sleep } from "./sleep.js";
-import { FAILS_OPEN, HIDDEN_MOUNTS, isProxy, SHARED_RATE, UNTRUSTED_PROXY, warnOnce } from "./warnings.js";
+import {
+  emptyOptionWarning, FAILS_OPEN, HIDDEN_MOUNTS, isProxy, SHARED_RATE, STACKED_RATES, UNTRUSTED_PROXY, warnOnce,
+} from "./warnings.js";
 
 /** What a framework knows about a request. */
 export interface Incoming extends Omit<HttpRequest, "styles" | "outer"> {
@@ -50,6 +52,7 @@ interface Passage {
 /** A call that has admitted the request. */
 interface Charge {
   drossel: Drossel;
+  policy: string | undefined;
   subject: string;
   call: CheckOptions;
   options: Pick<LimitOptions<never>, "inFlight" | "countIf">;
@@ -85,6 +88,8 @@ const MISCONFIGURED: Verdict = { status: 500, headers: PLAIN, body: "Internal Se
 export function guard<R extends object>(drossel: Drossel, options: LimitOptions<R> = {}, line?: string) {
   validate(drossel, options);
   const own = options.rate ? new RouteRate(drossel, options, line ?? callerLine(2)) : undefined;
+  const empty = emptyOption(options);
+  const unlimitedWarning = empty && emptyOptionWarning(empty, line ?? callerLine(2));
   return async (request: R, incoming: Incoming): Promise<Verdict> => {
     noteRequest(drossel);
     if (options.skip && (await options.skip(request))) {
@@ -116,10 +121,14 @@ export function guard<R extends object>(drossel: Drossel, options: LimitOptions<
       warnOnce(drossel, SHARED_RATE);
     }
     const encoded = encode(policy, call);
-    const charge: Charge = { drossel, subject: encoded.subject, call, options };
+    const charge: Charge = { drossel, policy, subject: encoded.subject, call, options };
     const outer = passage.charges.filter((other) => other.drossel === drossel && other.subject === charge.subject);
     if (outer.some((other) => covers(other, charge))) {
       return PASS;
+    }
+    const sameName = passage.charges.filter((other) => other.drossel === drossel && other.policy === policy);
+    if (sameName.some((other) => ratesCollide(other.call, call))) {
+      warnOnce(drossel, STACKED_RATES);
     }
     const hasSlot = outer.some((other) => other.holdsSlot);
 
@@ -142,6 +151,9 @@ export function guard<R extends object>(drossel: Drossel, options: LimitOptions<
     passage.excused ||= !decision.allowed;
     if (decision.identity && options.authenticate === undefined && !drossel.failClosed) {
       warnOnce(drossel, FAILS_OPEN);
+    }
+    if (unlimitedWarning && decision.decidedBy === "no_policy") {
+      warnOnce(drossel, unlimitedWarning);
     }
     if (decision.waitMs > 0) {
       await sleep(decision.waitMs);
@@ -166,7 +178,7 @@ export function guard<R extends object>(drossel: Drossel, options: LimitOptions<
     }
     passage.charges.push(charge);
     let waived = false;
-    const counts = (status: number) => options.countIf?.(status, request) ?? !waived;
+    const counts = async (status: number) => (await options.countIf?.(status, request)) ?? !waived;
     let ender: Ender | undefined;
     if (held) {
       const isExcused = () => !!passage.excused;

@@ -1,11 +1,21 @@
+import type { IncomingMessage, ServerResponse } from "node:http";
+
 import type { Context, MiddlewareHandler } from "hono";
 
 import type { Drossel } from "./client.js";
+import { isClosed, onClose, socketEnded } from "./connection.js";
 import type { Decision } from "./decision.js";
 import { guard } from "./guard.js";
 import type { LimitOptions } from "./limit-options.js";
 import { patternInHono } from "./route-pattern.js";
+import { UNSEEN_WEBSOCKET, warnOnce } from "./warnings.js";
 import { incoming, respond } from "./web-response.js";
+
+/** The environment of a request in @hono/node-server. */
+interface NodeBindings {
+  incoming?: IncomingMessage & { upgrade?: boolean };
+  outgoing?: ServerResponse;
+}
 
 export interface HonoOptions extends LimitOptions<Context> {
   /** Returns the response to a denied request. The rate limit headers are added to it. */
@@ -21,9 +31,22 @@ export function limit(drossel: Drossel, options: HonoOptions = {}): MiddlewareHa
   const { onDeny } = options;
   return async (context, next) => {
     const request = context.req.raw;
-    const verdict = await decide(context, { ...incoming(request), pattern: () => patternInHono(context.req) });
+    const node: NodeBindings = context.env?.incoming?.httpVersion ? context.env : {};
+    const verdict = await decide(context, {
+      ...incoming(request),
+      pattern: () => patternInHono(context.req),
+      isAbandoned: () => request.signal.aborted || Boolean(node.outgoing && isClosed(node.outgoing)),
+    });
+    const followWebSocket = () =>
+      node.incoming?.upgrade ? socketEnded(node.incoming.socket) : warnOnce(drossel, UNSEEN_WEBSOCKET);
     const serve = () => next().then(() => context.res);
-    const response = await respond(request, context, verdict, serve, onDeny && ((d) => onDeny(context, d)));
+    const deny = onDeny && ((decision: Decision) => onDeny(context, decision));
+    const response = await respond(request, context, verdict, serve, followWebSocket, deny);
+    const { ender } = verdict;
+    if (ender && node.outgoing) {
+      // The server neither aborts a pipelined request nor cancels its body.
+      onClose(node.outgoing, () => ender.end({ status: response.status }));
+    }
     // Only newResponse keeps the headers that earlier middleware has set with context.header.
     context.res = verdict.status === undefined ? response : context.newResponse(response.body, response);
   };

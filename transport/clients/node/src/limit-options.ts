@@ -47,9 +47,9 @@ export interface LimitOptions<R> {
    * Selects the responses that count, such as failed logins. A request holds its cost until its
    * status is known, so parallel attempts cannot get past the limit. One without a response counts.
    */
-  countIf?: (status: number, request: R) => boolean;
+  countIf?: (status: number, request: R) => boolean | PromiseLike<boolean>;
   /** Selects the statuses that are failures for `protect`. Default: 429, and 5xx except 501 and 505. */
-  failed?: (status: number) => boolean;
+  failed?: (status: number) => boolean | PromiseLike<boolean>;
   /** How long a request may wait in a queue. Default: as long as its policy allows. */
   maxWaitMs?: number;
   /** Default: `draft-11` and `x-ratelimit`. */
@@ -76,6 +76,11 @@ export function validate<R>(drossel: Drossel, options: LimitOptions<R>): void {
   if (options.key && !options.policy && !options.rate) {
     throw new TypeError("drossel: the option key needs a policy or a rate; without one, give attributes instead");
   }
+}
+
+/** Returns the option that selects the limit, if it was passed without a value, as from an unset variable. */
+export function emptyOption<R>(options: LimitOptions<R>): string | undefined {
+  return options.rate ? undefined : (["rate", "policy"] as const).find((name) => name in options && !options[name]);
 }
 
 /** Returns the period of a rate in milliseconds. It throws if a node would reject the limit. */

@@ -3,11 +3,12 @@ import type { IncomingHttpHeaders, ServerResponse } from "node:http";
 import { type CanActivate, type ExecutionContext, HttpException, Inject, mixin, type Type } from "@nestjs/common";
 
 import { Drossel } from "./client.js";
+import { isClosed } from "./connection.js";
 import { guard } from "./guard.js";
 import type { LimitOptions } from "./limit-options.js";
 import { patternOf } from "./route-pattern.js";
 import { callerLine } from "./route-rate.js";
-import { isClosed, onEnd } from "./server-response.js";
+import { onEnd } from "./server-response.js";
 
 /** What the requests of Express and Fastify have in common. */
 export interface NestRequest {

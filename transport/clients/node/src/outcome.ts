@@ -27,8 +27,8 @@ interface Rules {
   inFlight?: boolean;
   /** The costs that the request has declared. */
   costs?: Amounts;
-  counts(status: number): boolean;
-  failed?(status: number): boolean;
+  counts(status: number): Promise<boolean>;
+  failed?(status: number): boolean | PromiseLike<boolean>;
   /** Reports whether a middleware has ended the request, which is not a failure of the backend. */
   isExcused(): boolean;
 }
@@ -47,8 +47,8 @@ export function reservationEnder({ reservation, release, establish }: Held, rule
     let failed = true;
     try {
       if (status !== undefined) {
-        counts = rules.counts(status);
-        failed = broken || (rules.failed ?? isFailure)(status);
+        counts = await rules.counts(status);
+        failed = broken || (await (rules.failed ?? isFailure)(status));
       }
     } finally {
       // The reservation also ends if those functions throw.
@@ -81,7 +81,7 @@ export function attemptEnder(
   report: (error: unknown) => void,
 ): Ender {
   async function end({ status }: Ending) {
-    if (status !== undefined && !counts(status)) {
+    if (status !== undefined && !(await counts(status))) {
       await refund();
     }
   }

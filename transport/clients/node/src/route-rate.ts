@@ -3,6 +3,7 @@
 import type { Drossel } from "./client.js";
 import { type LimitOptions, periodOf } from "./limit-options.js";
 import { nextScope, rateName } from "./rate-names.js";
+import type { CheckOptions } from "./request.js";
 import { warnOnce } from "./warnings.js";
 
 /** Counts of a longer period are worth keeping across a deployment. */
@@ -57,6 +58,19 @@ export class RouteRate<R> {
       warnOnce(this.#drossel, `the limit at ${this.#line} has no name, so a change of the code can reset its counts or ` +
         "give them to another route: name it with the option policy, which resets them once");
     }
+  }
+}
+
+/** Reports whether two calls under one name consume from one bucket at different rates. */
+export function ratesCollide(a: CheckOptions, b: CheckOptions): boolean {
+  if (!a.limit || !b.limit || a.checkOnly || b.checkOnly || a.limit.rate === b.limit.rate) {
+    return false;
+  }
+  const bucket = ({ key, http, limit }: CheckOptions) => `${periodOf(limit?.rate, undefined, "rate")} ${key ?? http?.ip}`;
+  try {
+    return bucket(a) === bucket(b);
+  } catch {
+    return false; // an invalid rate has been reported already
   }
 }
 

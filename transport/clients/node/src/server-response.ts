@@ -2,15 +2,11 @@
 
 import type { ServerResponse } from "node:http";
 
+import { isClosed, onClose } from "./connection.js";
 import { type Ender, isEventStream, ORPHAN_MS } from "./outcome.js";
 
 /** The reply of Fastify. */
 type Reply = Record<"send" | "hijack", unknown>;
-
-/** Reports whether the client has disconnected. */
-export function isClosed(response: ServerResponse): boolean {
-  return response.destroyed || response.socket?.destroyed === true;
-}
 
 /**
  * Ends the request when the handler is done. If the client disconnects before the response
@@ -19,6 +15,7 @@ export function isClosed(response: ServerResponse): boolean {
  * that the handler has finished.
  */
 export function onEnd(response: ServerResponse, { onStart, end }: Ender, reply?: Reply): void {
+  const request = response.req as { upgrade?: boolean; ws?: unknown } | undefined;
   let upgraded = false;
   function start(status: number, headers?: unknown) {
     if (!onStart) {
@@ -31,13 +28,19 @@ export function onEnd(response: ServerResponse, { onStart, end }: Ender, reply?:
   // node:http also calls writeHead for an implicit header.
   after(response, "writeHead", (...args) => start(response.statusCode, args.at(-1)));
   // The server has handed the socket of an upgrade over, so nothing writes to the response.
-  if (reply && (response.req as { upgrade?: boolean }).upgrade) {
+  if (reply && request?.upgrade) {
     after(reply, "hijack", () => {
       upgraded = true;
       start(101);
     });
   }
-  const onClose = () => {
+  // express-ws completes the handshake before any middleware runs. A later one can still reject the request.
+  const isExpressWs = !reply && Boolean(request?.upgrade && request.ws);
+  if (isExpressWs) {
+    onStart?.(101, false);
+  }
+  onClose(response, () => {
+    upgraded ||= isExpressWs && response.statusCode === 200;
     if (upgraded || response.headersSent || response.writableEnded) {
       end({ status: upgraded ? 101 : response.statusCode });
       return;
@@ -51,12 +54,7 @@ export function onEnd(response: ServerResponse, { onStart, end }: Ender, reply?:
     if (reply) {
       after(reply, "send", abandon);
     }
-  };
-  if (response.closed) {
-    onClose();
-  } else {
-    response.once("close", onClose);
-  }
+  });
 }
 
 /** Runs `hook` after each call of a method. */

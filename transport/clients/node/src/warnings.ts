@@ -14,6 +14,17 @@ export const HIDDEN_MOUNTS = "some mounts of an Express route cannot be inspecte
 export const SHARED_RATE = "several middlewares of drossel/fetch have the same rate and no name, so they share their " +
   "counts: name each with the option policy";
 
+export const UNSEEN_WEBSOCKET = "this middleware cannot see a WebSocket close, so in_flight limits only its handshake: " +
+  "use drossel/hono on Node.js, or hold a reservation in the handler";
+
+export const STACKED_RATES = "a request has passed two rates with the same name, key and period, which share their " +
+  "counts, so it is charged twice: give each its own name with the option policy";
+
+export function emptyOptionWarning(option: string, line: string): string {
+  return `the option ${option} of the limit at ${line} is empty and no policy matches, so requests pass without a ` +
+    "limit: set the option, or omit it if that is intended";
+}
+
 const logged = new WeakMap<Drossel, Set<string>>();
 
 export function warnOnce(drossel: Drossel, message: string): void {

@@ -12,12 +12,16 @@ export function incoming(request: Request): Incoming {
   return { method: request.method, host, path: pathname, header, isAbandoned: () => request.signal.aborted };
 }
 
-/** Returns the denial, or the response of `next` with the rate limit headers. `checked` is what the guard got. */
+/**
+ * Returns the denial, or the response of `next` with the rate limit headers. `checked` is what the guard got.
+ * `followWebSocket` is called for a WebSocket with a slot. It returns the end of the connection, if it can see that.
+ */
 export async function respond(
   request: Request,
   checked: object,
   { status, headers, body, denial, ender }: Verdict,
   next: Respond,
+  followWebSocket: () => Promise<void> | void,
   onDeny?: (decision: Decision) => Response | PromiseLike<Response>,
 ): Promise<Response> {
   if (status !== undefined && !(denial && onDeny)) {
@@ -38,7 +42,11 @@ export async function respond(
   let stream: ReadableStream | undefined;
   if (ender) {
     const ending = request.signal.aborted ? { abandoned: true } : { status: response.status || undefined };
-    if (ender.onStart && copyable && response.body && request.method !== "HEAD" && !ending.abandoned) {
+    const closed = ender.onStart && !ending.abandoned && isWebSocket(request, response) && followWebSocket();
+    if (closed) {
+      ender.onStart?.(101, false);
+      void closed.then(() => ender.end({ status: 101 }));
+    } else if (ender.onStart && copyable && response.body && request.method !== "HEAD" && !ending.abandoned) {
       ender.onStart(response.status, isEventStream(response.headers.get("Content-Type")));
       stream = follow(response.body, request.signal, ending, ender.end);
     } else {
@@ -53,6 +61,12 @@ export async function respond(
   const copy = new Response(stream ?? response.body, response); // the original's headers may be immutable
   added.forEach(([name, value]) => copy.headers.set(name, value));
   return copy;
+}
+
+/** Reports whether the handler has accepted a WebSocket. On Node.js and Bun, Hono does so with an empty 200. */
+function isWebSocket(request: Request, response: Response): boolean {
+  const isHandshake = request.headers.get("Upgrade")?.toLowerCase() === "websocket";
+  return isHandshake && (response.status === 101 || (response.status === 200 && !response.body));
 }
 
 /** Returns a copy of `body` that calls `end` when it is finished, cancelled, or never read. */
