@@ -6,19 +6,28 @@ from collections.abc import AsyncIterator, Iterator
 from functools import lru_cache
 from typing import Any
 from urllib.parse import quote
+from weakref import WeakKeyDictionary
 
+from asgiref.sync import SyncToAsync
+from django.core.signals import request_finished
 from django.http import HttpResponse
 from django.urls import get_resolver
 
 from ._body import Body
+from ._cluster import IsAbandoned
 from ._guard import Guard, passage_of
 from ._incoming import Incoming
 from ._outcome import Admission
 from ._rate_names import with_method
 from ._runtime import run
 
+# The admissions of streams under ASGI, by the context that Django creates for each request.
+_streams: WeakKeyDictionary[object, list[Admission]] = WeakKeyDictionary()
 
-def decide(guard: Guard, request: Any, ip: str | None, view: Any) -> tuple[Any, Admission | None]:
+
+def decide(
+    guard: Guard, request: Any, ip: str | None, view: Any, gone: IsAbandoned = None
+) -> tuple[Any, Admission | None]:
     """Returns the response if the request is refused, and otherwise any admission for `follow`."""
     match = request.resolver_match  # None if a test calls the view directly
     incoming = Incoming(
@@ -32,7 +41,7 @@ def decide(guard: Guard, request: Any, ip: str | None, view: Any) -> tuple[Any, 
         pattern="/" + match.route.removeprefix("^").removesuffix("$") if match else "",
     )
     passage = passage_of(request.META, getattr(request, "scope", None))
-    refusal, custom, admission = run(guard.decide(request, passage, incoming))
+    refusal, custom, admission = run(guard.decide(request, passage, incoming, gone))
     if refusal and custom is None:
         custom = HttpResponse(refusal.body, status=refusal.status, headers=refusal.headers)
     return custom, admission
@@ -70,6 +79,8 @@ def follow(request: Any, response: Any, admission: Admission | None) -> Any:
         response[name] = value
     if admission:
         run(admission.start(response.status_code, response.get("Content-Type", "")))
+        if response.streaming and (context := SyncToAsync.thread_sensitive_context.get(None)):
+            _streams.setdefault(context, []).append(admission)
         if not response.streaming:
             run(admission.end())
         elif getattr(response, "is_async", False):
@@ -77,6 +88,19 @@ def follow(request: Any, response: Any, admission: Admission | None) -> Any:
         else:
             response.streaming_content = Body(response.streaming_content, admission, lambda: None)
     return response
+
+
+def _end_streams(**_: object) -> None:
+    """Ends the streams that Django has dropped without closing them, as it does after an early disconnect.
+
+    It runs in the request's thread, and therefore after a view that was still working at the disconnect.
+    """
+    if context := SyncToAsync.thread_sensitive_context.get(None):
+        for admission in _streams.pop(context, []):
+            run(admission.end())
+
+
+request_finished.connect(_end_streams)
 
 
 class _AsyncBody:

@@ -27,7 +27,7 @@ from ._request import (
     encode,
     present,
 )
-from ._route_rate import RouteRate
+from ._route_rate import RouteRate, empty_option_warning, rates_collide
 from ._sync import Drossel, Reservation
 
 
@@ -39,6 +39,8 @@ class _Charge(NamedTuple):
     check_only: bool
     options: Options
     has_slot: bool = False
+    rate: str = ""  # the rate in code that it has consumed from
+    rate_key: object = None  # the client, name and key of that rate
 
     def covers(self, inner: "_Charge") -> bool:
         """Reports whether it has charged all that `inner` would, for a bucket that both use."""
@@ -125,6 +127,10 @@ _PROXY_WARNING = (
     "drossel: requests are forwarded by %s, which is not a trusted proxy, so all its clients count as one address; "
     "set Uvicorn's --forwarded-allow-ips, Werkzeug's ProxyFix, REST framework's NUM_PROXIES, or the option ip"
 )
+_STACKED_WARNING = (
+    "drossel: a request has passed two rates with the name %r and the same key and period, which share their counts, "
+    "so it is charged twice; give each its own name with the option policy"
+)
 _ROOT_WARNING = "drossel: policies see routes without the app's root path %r; remove it from any route that has it"
 
 
@@ -140,6 +146,7 @@ class Guard:
         self._options = options
         self._count_if = _with_request(options.get("count_if") or (lambda _: True))
         self._rate = RouteRate(self._core, options)
+        self._unlimited_warning = empty_option_warning(options)
         policy = options.get("policy")
         self.unnamed_rate = self._rate.label if callable(policy) or not policy else None
 
@@ -171,6 +178,11 @@ class Guard:
         outer = [other for other in passage.charges if other.bucket == bucket]
         if any(other.covers(charge) for other in outer):
             return Verdict()
+        if limit and not charge.check_only:
+            rate_key = (core, policy, fields["key"], (fields["http"] or {}).get("ip"))
+            charge = charge._replace(rate=limit["rate"], rate_key=rate_key)
+            if any(other.rate_key == rate_key and rates_collide(other.rate, charge.rate) for other in passage.charges):
+                core.warn_once(_STACKED_WARNING, policy)
         has_slot = any(other.has_slot for other in outer)
         is_attempt = bool(options.get("count_if")) and not charge.check_only
         can_reserve = not (charge.check_only or has_slot or limit)
@@ -183,6 +195,8 @@ class Guard:
         passage.note(decision)
         if decision.identity and options.get("authenticate") is None and not core.fail_closed:
             core.warn_once(_UNAUTHENTICATED_WARNING)
+        if self._unlimited_warning and decision.decided_by == "no_policy":
+            core.warn_once(self._unlimited_warning)
         if _is_local(decision):  # the headers of outer middlewares stay
             if decision.allowed and not options.get("authenticate"):
                 return Verdict()

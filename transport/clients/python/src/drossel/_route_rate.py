@@ -16,7 +16,7 @@ class RouteRate:
         self._burst = options.get("burst")
         self._is_named = bool(options.get("policy"))
         self.label = "dynamic" if callable(rate) else rate
-        self._place = _place(self.label) if self.label else ""
+        self._place = _place(f"the middleware with the rate {self.label}") if self.label else ""
         # An invalid fixed rate is still sent, so that its requests fail.
         self.fixed = (self.limit_of(rate) or self._limit(rate)) if isinstance(rate, str) else None
 
@@ -38,11 +38,30 @@ class RouteRate:
         return InlineLimit(rate=rate) if self._burst is None else InlineLimit(rate=rate, burst=self._burst)
 
 
-def _place(label: str) -> str:
-    """Describes where the application creates a limit."""
+def empty_option_warning(options: Options) -> str:
+    """Returns the warning for a request without a policy, if `rate` or `policy` was passed without a value."""
+    empty = [name for name in ("rate", "policy") if name in options and not options.get(name)]
+    if options.get("rate") or not empty:
+        return ""
+    return (
+        f"drossel: the option {empty[0]} of {_place('a middleware')} is empty and no policy matches, so requests "
+        "pass without a limit; set the option, or omit it if that is intended"
+    )
+
+
+def rates_collide(a: str, b: str) -> bool:
+    """Reports whether two different rates share a bucket if they have the same name and key."""
+    try:
+        return a != b and period_of(a, None) == period_of(b, None)
+    except ValueError:
+        return False  # an invalid rate has been reported already
+
+
+def _place(middleware: str) -> str:
+    """Describes where the application creates a limit, or returns `middleware` if that is unknown."""
     frame = inspect.currentframe()
     while frame and frame.f_globals.get("__package__") == __package__:
         frame = frame.f_back
     if not frame or frame.f_globals.get("__package__") in ("starlette", "fastapi"):
-        return f"the middleware with the rate {label}"  # add_middleware has returned long before
+        return middleware  # add_middleware has returned long before
     return f"the limit at {frame.f_code.co_filename}:{frame.f_lineno}"

@@ -6,6 +6,7 @@ Usage:
     def export(request): ...
 """
 
+import threading
 from collections.abc import Callable
 from functools import wraps
 from typing import Any, Unpack
@@ -14,6 +15,7 @@ from asgiref.sync import iscoroutinefunction, sync_to_async
 from django.core.exceptions import BadRequest, PermissionDenied, SuspiciousOperation
 from django.http import Http404
 
+from ._cluster import IsAbandoned
 from ._decision import Decision
 from ._django import decide, follow
 from ._guard import Guard, decision_in
@@ -44,10 +46,10 @@ def limit(drossel: Drossel, **options: Unpack[Options]) -> Callable[[Callable[..
         if isinstance(view, type):
             raise TypeError('drossel: for a class-based view, use @method_decorator(limit(...), name="dispatch")')
 
-        def admit(request: Any) -> tuple[Any, Admission | None]:
+        def admit(request: Any, gone: IsAbandoned = None) -> tuple[Any, Admission | None]:
             if not hasattr(request, "META"):
                 raise TypeError("drossel: for a method, use @method_decorator(limit(...))")
-            return decide(guard, request, request.META.get("REMOTE_ADDR"), view)
+            return decide(guard, request, request.META.get("REMOTE_ADDR"), view, gone)
 
         def limited(request: Any, *args: Any, **kwargs: Any) -> Any:
             refusal, admission = admit(request)
@@ -59,13 +61,23 @@ def limit(drossel: Drossel, **options: Unpack[Options]) -> Callable[[Callable[..
             return follow(request, response, admission)
 
         async def limited_async(request: Any, *args: Any, **kwargs: Any) -> Any:
-            refusal, admission = await sync_to_async(admit)(request)
+            admission: Admission | None = None
+            gone = threading.Event()
+
+            def enter() -> Any:
+                nonlocal admission  # a cancellation would discard a return value
+                refusal, admission = admit(request, gone.is_set)
+                return refusal
+
             try:
+                refusal = await sync_to_async(enter)()
                 response = await view(request, *args, **kwargs) if refusal is None else refusal
+                return await sync_to_async(follow)(request, response, admission)
             except BaseException as error:
-                await sync_to_async(_end)(admission, error)
+                gone.set()
+                # This reads the admission in the thread of `enter`, and therefore after that has returned.
+                await sync_to_async(lambda cause: _end(admission, cause))(error)
                 raise
-            return await sync_to_async(follow)(request, response, admission)
 
         return wraps(view)(limited_async if iscoroutinefunction(view) else limited)
 

@@ -10,10 +10,11 @@ from collections.abc import AsyncIterator, Callable
 from typing import Any, Unpack, cast
 from urllib.parse import unquote
 
-from fastapi import HTTPException, Response, params
+from fastapi import BackgroundTasks, HTTPException, Response, params
 from fastapi.exceptions import RequestValidationError
+from starlette.background import BackgroundTask
 from starlette.exceptions import HTTPException as StarletteHTTPException
-from starlette.requests import HTTPConnection
+from starlette.requests import ClientDisconnect, HTTPConnection, Request
 
 from ._async import AsyncDrossel
 from ._decision import Decision, HttpResponse
@@ -27,6 +28,7 @@ from .asgi import decision_of
 __all__ = ["decision_of", "limit"]
 
 _RESOLVED = "drossel.dependencies"
+_BACKGROUND = "drossel_background"
 
 
 def limit(drossel: AsyncDrossel, **options: Unpack[Options]) -> Callable[..., AsyncIterator[Decision | None]]:
@@ -52,6 +54,12 @@ def limit(drossel: AsyncDrossel, **options: Unpack[Options]) -> Callable[..., As
         pattern = patterns.find(request.scope, route, unquote(incoming.path)) or route.path
         incoming = incoming._replace(view=_route_name(request, pattern), pattern=pattern)
         refusal, custom, admission = await guard.decide(request, passage, incoming)
+        has_waited = passage.decision and (passage.decision.waited or passage.decision.wait)
+        if has_waited and not refusal and await _has_left(request):
+            refusal = HttpResponse(status=503)
+            passage.excused = True
+            if admission:
+                await admission.end()
         if refusal:
             # The handlers of this request. Without this one, FastAPI responds with its usual {"detail": ...}.
             by_class, _ = request.scope.get("starlette.exception_handlers", ({}, {}))
@@ -60,6 +68,12 @@ def limit(drossel: AsyncDrossel, **options: Unpack[Options]) -> Callable[..., As
         for name in outer_headers:
             del response.headers[name]
         _add_headers(passage, response)
+
+        async def finish() -> None:
+            await _end(admission, response.status_code or 200)
+
+        if admission and (background := values.get(_BACKGROUND)):
+            background.tasks.insert(0, BackgroundTask(finish))  # a dependency exits only after the last task
         try:
             yield passage.decision
         except StarletteHTTPException as error:
@@ -72,15 +86,32 @@ def limit(drossel: AsyncDrossel, **options: Unpack[Options]) -> Callable[..., As
             if admission:
                 await admission.end(error)
             raise
-        await _end(admission, response.status_code or 200)
+        await finish()
 
     *fixed, _ = inspect.signature(dependency).parameters.values()
     # The prefix keeps the names apart from the route's path parameters.
     added = [
         inspect.Parameter(f"drossel_{name}", inspect.Parameter.KEYWORD_ONLY, default=needs[name]) for name in needs
     ]
+    added.append(inspect.Parameter(_BACKGROUND, inspect.Parameter.KEYWORD_ONLY, annotation=BackgroundTasks))
     dependency.__signature__ = inspect.Signature([*fixed, *added])  # type: ignore[attr-defined]
     return dependency
+
+
+async def _has_left(request: HTTPConnection) -> bool:
+    """Reports whether the client has disconnected, unless finding out would consume a body that the route reads."""
+    if not isinstance(request, Request):
+        return False
+    if not getattr(request, "_stream_consumed", False):
+        if request.headers.get("content-length", "0") != "0" or "transfer-encoding" in request.headers:
+            return False
+        if request.scope.get("http_version") not in ("1.0", "1.1"):
+            return False  # later versions need no header to announce a body
+        try:
+            await request.body()  # keeps the empty body for the route
+        except ClientDisconnect:
+            return True
+    return await request.is_disconnected()
 
 
 def _resolved(name: str) -> Callable[[HTTPConnection], Any]:
