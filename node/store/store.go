@@ -97,6 +97,7 @@ func (s *Store) closeFiles() error {
 	if f := s.journal.file; f != nil {
 		err = errors.Join(err, f.Close())
 	}
+	_ = passToOwner(s.dir) // or one run as root would lock the service out. Some file systems refuse it.
 	return err
 }
 
