@@ -255,8 +255,16 @@ func TestZone(t *testing.T) {
 func TestValidation(t *testing.T) {
 	const good = "policies: {version: 1, policies: {api: {key: [user], limits: [{rate: 10/min}]}}}\n"
 	running := must(t, good)
+	if _, err := render(t, "", running.StatefulSet); err == nil || !strings.Contains(err.Error(), "turn off the limits") {
+		t.Errorf("an upgrade that omits the policies: %v", err)
+	}
+	strict := strings.Replace(good, "key:", "consistency: strict, key:", 1)
+	if _, err := render(t, strict); err == nil || !strings.Contains(err.Error(), "needs Redis") {
+		t.Errorf("a strict policy without Redis: %v", err)
+	}
+	must(t, strict+"extraArgs: ['--redis=redis://redis:6379']")
 	for values, want := range map[string]int{ // the Job's exit code, or -1 without a Job
-		"":                           -1,
+		"validatePolicies: false":    -1,
 		good + "replicas: 5":         -1,
 		good + "image: {tag: newer}": 0,
 		strings.Replace(good, "10/min", "20/min", 1):  0,

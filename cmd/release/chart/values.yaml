@@ -26,6 +26,7 @@ policiesFrom:
   configMap: ""
   key: policies.yaml
 # Run `drossel policy validate` in a Job before an upgrade, which then fails without any change if the policies are invalid.
+# Also refuse an upgrade that omits the policies, and strict policies without Redis.
 validatePolicies: true
 
 # Replicas of a node's keys are kept in another availability zone. With zoneFromNode, a pod's zone is its label

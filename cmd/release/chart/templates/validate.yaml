@@ -4,11 +4,24 @@ image are known to be those that run already, or if the user's ConfigMap may not
 */}}
 {{- $v := .Values }}
 {{- $policies := include "drossel.policies" . }}
-{{- if and $policies (ne (toString $v.validatePolicies) "false") }}
+{{- $validates := ne (toString $v.validatePolicies) "false" }}
+{{- $running := dig "spec" "template" "spec" "containers" (list dict) (lookup "apps/v1" $v.kind .Release.Namespace (include "drossel.name" .)) | first }}
+{{- /* These mistakes depend on the flags, which the Job does not have. envFrom and --config may hide any flag. */}}
+{{- $flags := list $v.extraArgs $v.env | toJson | lower }}
+{{- if and $validates (not $v.envFrom) (not (regexMatch "(--|drossel_)config" $flags)) }}
+{{- $hadPolicies := has "--policy=/etc/drossel/policies/policies.yaml" (get $running "args" | default list) }}
+{{- if and $hadPolicies (not $policies) (not (regexMatch "(--|drossel_)policy" $flags)) }}
+{{- fail "this upgrade has no policies, and would turn off the limits of the running nodes. Repeat --set-file policies=FILE, or set validatePolicies=false to remove them" }}
+{{- end }}
+{{- $isStrict := include "drossel.policyText" . | fromYaml | toJson | contains `"consistency":"strict"` }}
+{{- if and $isStrict (not (regexMatch "(--|drossel_)redis" $flags)) }}
+{{- fail "policies: consistency: strict needs Redis. Add --redis=URL to extraArgs, or DROSSEL_REDIS to env" }}
+{{- end }}
+{{- end }}
+{{- if and $policies $validates }}
 {{- $name := printf "%s-validate" (include "drossel.name" .) }}
 {{- $image := include "drossel.image" . }}
 {{- $text := include "drossel.policyText" . }}
-{{- $running := dig "spec" "template" "spec" "containers" (list dict) (lookup "apps/v1" $v.kind .Release.Namespace (include "drossel.name" .)) | first }}
 {{- $stored := lookup "v1" "ConfigMap" .Release.Namespace $policies }}
 {{- $unchanged := and (eq (dig "data" "policies.yaml" "" $stored) $text) (eq (get $running "image") $image) }}
 {{- if or (and $v.policies (not $unchanged)) (and $v.policiesFrom.configMap $stored) }}

@@ -34,6 +34,7 @@ secret-file: /etc/drossel/secret
 # A cluster of three machines, here 10.0.0.1, 10.0.0.2 and 10.0.0.3
 #
 #   1. Copy /etc/drossel/secret and /etc/drossel/admin.token from the first machine to the others.
+#      If those have run with their own secret, stop them and empty their /var/lib/drossel.
 #   2. On each machine, uncomment the three lines below, and set its own name and address.
 #   3. Open port 7946 (TCP and UDP) and port 7947 (TCP) between the machines, and to nobody else.
 #   4. Run "systemctl restart --no-block drossel" on each; without --no-block it waits until the node has joined the others.
