@@ -1,6 +1,7 @@
 package llmproxy
 
 import (
+	"bufio"
 	"cmp"
 	"errors"
 	"fmt"
@@ -213,8 +214,25 @@ func checkResponse(res *http.Response) error {
 		return misconfiguration("it answers with a redirect: set the upstream's final URL")
 	case len(encoding) > 1, len(encoding) == 1 && !strings.EqualFold(encoding[0], "identity"):
 		return misconfiguration("it answers in a Content-Encoding that was not requested: make it use gzip or none")
+	case res.StatusCode/100 == 2 && res.Request.Method == http.MethodPost && isWebPage(res): // it would be billed
+		return misconfiguration("it answers with a web page, such as a login form: check the upstream's URL")
 	}
 	return nil
+}
+
+// isWebPage looks at the start of the body too, because some servers label JSON as HTML.
+func isWebPage(res *http.Response) bool {
+	if !strings.HasPrefix(res.Header.Get("Content-Type"), "text/html") {
+		return false
+	}
+	body := bufio.NewReader(res.Body)
+	_, _ = body.Peek(1) // the body repeats an error at the next read
+	start, _ := body.Peek(body.Buffered())
+	res.Body = struct {
+		io.Reader
+		io.Closer
+	}{body, res.Body}
+	return strings.HasPrefix(http.DetectContentType(start), "text/html")
 }
 
 // fail answers a request for which there is no usable response.

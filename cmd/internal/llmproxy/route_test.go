@@ -71,6 +71,19 @@ func TestCredentialStaysWithItsHost(t *testing.T) {
 	}
 }
 
+func TestWebPageIsNoAnswer(t *testing.T) {
+	r := newRig(t, tenantLimits)
+	for body, want := range map[string]int{"<html>Sign in</html>": 502, `{"choices":[]}`: 200} {
+		r.setAnswer(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "text/html; charset=utf-8")
+			w.Write([]byte(body))
+		})
+		if res := r.send("POST "+chatPath, asAnn); res.StatusCode != want || strings.Contains(res.wire, body) != (want == 200) {
+			t.Errorf("after %s the customer got\n%s", body, res.wire)
+		}
+	}
+}
+
 func TestAmbiguousPathsAndQueries(t *testing.T) {
 	r := newRig(t, tenantLimits)
 	r.must(Allow(r.cfg.Upstreams, "/ai/v1/models"))

@@ -11,6 +11,7 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"time"
 
@@ -136,6 +137,9 @@ func (s *Sink) post(ctx context.Context, contentType string, body []byte) respon
 	defer res.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(res.Body, 1<<20))
 	r := response{status: res.StatusCode, header: res.Header, body: string(text)}
+	if r.status/100 == 2 && isWebApp(text) {
+		return noResponse(errors.New("the receiver answers with a web page, such as a login form: check its URL and token"))
+	}
 	if r.status/100 == 2 {
 		r.Kind = triage.Accepted
 		return r
@@ -151,4 +155,12 @@ func (s *Sink) post(ctx context.Context, contentType string, body []byte) respon
 		r.Kind = triage.KindOf(r.status)
 	}
 	return r
+}
+
+var interactive = regexp.MustCompile(`(?i)<form|<script|\b(sign|log).?in\b`)
+
+// isWebApp reports whether a body is a page for browsers, which a proxy or a catch-all route has sent in
+// place of the receiver. A receiver may confirm events in plain HTML.
+func isWebApp(body []byte) bool {
+	return strings.HasPrefix(http.DetectContentType(body), "text/html") && interactive.Match(body)
 }
