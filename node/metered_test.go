@@ -183,7 +183,9 @@ func TestUnrecordableUsage(t *testing.T) {
 				time.Sleep(61 * time.Second)
 			}
 			req := policy.Request{Policy: "exact", Key: "ann"}
+			once := policy.Request{Policy: "exact", Key: "ann", ID: "job-1"}
 			for _, d := range []policy.Decision{
+				check(t, n, once), reserve(t, n, policy.ReserveRequest{Request: once, Begin: true}).Decision,
 				check(t, n, req), reserve(t, n, policy.ReserveRequest{Request: req, Begin: true}).Decision,
 				n.CheckBatch(ctx, []policy.Request{req})[0].Decision, n.CheckTogether(ctx, []policy.Request{req})[0].Decision,
 			} {
@@ -192,7 +194,7 @@ func TestUnrecordableUsage(t *testing.T) {
 				}
 			}
 			u, err := n.Usage(ctx, req)
-			if s := n.Stats().Usage; err != nil || u.Limits[0].Used != "0" || s.Denied != 4 || (s.Unmetered == 3) != (m == nil) {
+			if s := n.Stats().Usage; err != nil || u.Limits[0].Used != "0" || s.Denied != 6 || (s.Unmetered == 3) != (m == nil) {
 				t.Errorf("%+v, %v, %+v", u, err, s)
 			}
 		}

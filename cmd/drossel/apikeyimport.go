@@ -81,9 +81,9 @@ func (im *apiKeyImport) format() importFormat {
 				suspectExpiry,
 				{negatedRestriction, "enabled"},
 				{negatedPermission, "revoke"},
-				{regexp.MustCompile(`revo[kc]|disab|delet|remov|suspend|block|banned|locked`), "revoke"},
-				{regexp.MustCompile(`enabl|^(is|key)?(active|valid|status|state)$`), "enabled"},
-				{regexp.MustCompile(`cidr|network|(allow|white)list|^(allowed|source)?(ip|ips|(ip)?address(es)?)$`), "addresses"},
+				{regexp.MustCompile(`revo[kc]|disab|delet|remov|suspend|block|banned|locked|archiv`), "revoke"},
+				{regexp.MustCompile(`enabl|^(is|key|apikey)?(active|valid|status|state)$`), "enabled"},
+				{regexp.MustCompile(`cidr|network|iprange|iprestrict|(allow|white)list|^(allowed|source)?(ip|ips|(ip)?address(es)?)$`), "addresses"},
 			},
 		},
 		checkHeader: func(columns []string) error {

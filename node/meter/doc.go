@@ -13,6 +13,7 @@
 //	backlog.go                 slowing callers down, and the bounds on pending claims
 //	interval.go, journal.go    the sums of one interval, and crash recovery
 //	event.go, spool.go         events, and the files that queue them
+//	spare.go                   space for the last flush on a full disk
 //	volume.go                  totals for monitoring
 //	sink.go, send.go, file.go  delivery, and the sinks that need no network
 //	retention.go               deleting old files of the file sink

@@ -189,10 +189,19 @@ func (m *Meter) reportWriteError(err error) {
 func (m *Meter) flush(final bool) error {
 	m.flushMu.Lock()
 	defer m.flushMu.Unlock()
+	if final {
+		os.Remove(m.spool.path(spareName))
+	}
 	err := m.spoolIntervals(final)
 	if err == nil {
 		m.rotate()
 		err = m.spoolIntervals(final)
+	}
+	if err == nil && !final && m.full.Load() {
+		err = m.probeSpace()
+	}
+	if err == nil && !final {
+		m.reserveSpace()
 	}
 	m.mu.Lock()
 	m.full.Store(err != nil)

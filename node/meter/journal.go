@@ -65,6 +65,9 @@ func (m *Meter) writeJournal(line []byte) error {
 	}
 	if err != nil {
 		m.reportWriteError(err)
+		if !m.full.Swap(true) { // so that further requests are refused before they are charged
+			m.flushSoon.Send()
+		}
 	}
 	return err
 }

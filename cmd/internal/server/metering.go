@@ -130,6 +130,7 @@ func (f *meteringFlags) open(
 		closeSink(cfg.Sink)
 		return nil, nil, cli.Unknown(fmt.Errorf("--usage-dir: %w", err))
 	}
+	warnOfFormerSpool(dataDir, cfg.Dir, log)
 	timeout := flushTimeout
 	if _, isFiles := cfg.Sink.(*meter.Files); isFiles || cfg.Sink == nil {
 		timeout = fileFlushTimeout
@@ -142,6 +143,26 @@ func (f *meteringFlags) open(
 		}
 		closeSink(cfg.Sink)
 	}, nil
+}
+
+// warnOfFormerSpool reports undelivered usage in the default directory, if the node uses another.
+func warnOfFormerSpool(dataDir, dir string, log *slog.Logger) {
+	former := filepath.Join(dataDir, "usage")
+	formerInfo, err := os.Stat(former)
+	if dataDir == "" || err != nil {
+		return
+	}
+	if info, err := os.Stat(dir); err != nil || os.SameFile(info, formerInfo) {
+		return
+	}
+	files, _ := os.ReadDir(former)
+	for _, f := range files {
+		if strings.HasSuffix(f.Name(), ".journal") || strings.Contains(f.Name(), ".events.") {
+			log.Error("usage from before --usage-dir was set is not delivered. Stop the node, and move the files",
+				"from", former, "to", dir)
+			return
+		}
+	}
 }
 
 // certificates returns the client certificate, if there is one.
