@@ -66,7 +66,8 @@ type Config struct {
 	// "Forwarded" or "X-Real-IP".
 	ClientIPHeader string
 	// Attributes returns the attributes that Handler passes to the policies in addition to method,
-	// host, route and ip, for example "user" and "tier".
+	// host, route and ip, for example "user" and "tier". With Remote.Leases, or a client in Using,
+	// a named Policy gets those four only if Attributes is set.
 	Attributes func(*http.Request) map[string]string
 	// CountIf makes Handler count only the responses whose status it selects, such as 401 for failed
 	// logins. A request counts until its status is known, so parallel attempts cannot pass the limit.
@@ -118,6 +119,8 @@ func (c *Config) hasNoLimits() bool {
 const limitsAdvice = `set Rate, such as "100/min", or File`
 
 var errNoLimits = invalid(errors.New(limitsAdvice + "; without them, only Limit works"))
+
+var errHeaderNeedsPolicy = invalid(errors.New("set Policy to the policy whose key is in Header"))
 
 // validate reports the fields that contradict each other.
 func (c *Config) validate() error {

@@ -62,7 +62,7 @@ func (l *Limiter) embed(cfg *Config) (err error) {
 	if err := n.Start(context.Background()); err != nil || cfg.File == "" {
 		return err
 	}
-	return l.watch(cfg.File, nc.Policies.Text(), cfg.Logger)
+	return l.watch(cfg.File, nc.Policies.Text(), cfg.Header != "", cfg.Logger)
 }
 
 // logWarnings logs what drossel policy validate would warn about, if set was parsed from a text.
@@ -99,7 +99,7 @@ func readPolicies(name string) (*policy.Set, error) {
 
 // watch applies the changes of a policy file until the Limiter is closed. reviewed is the text whose
 // warnings have been logged.
-func (l *Limiter) watch(name, reviewed string, log *slog.Logger) error {
+func (l *Limiter) watch(name, reviewed string, keysByHeader bool, log *slog.Logger) error {
 	src, err := file.New(file.Config{Path: name})
 	if err != nil {
 		return err
@@ -113,8 +113,11 @@ func (l *Limiter) watch(name, reviewed string, log *slog.Logger) error {
 	}
 	found := func(f source.Found) {
 		var set *policy.Set
-		if set, rejected = policy.Parse(f.Name, f.Text); rejected == nil && l.named {
+		if set, rejected = policy.Parse(f.Name, f.Text); rejected == nil && (l.named || keysByHeader) {
 			_, rejected = set.Policy(l.policy)
+		}
+		if rejected == nil && keysByHeader && !l.named && set.Len() > 1 { // the next start would fail
+			rejected = errHeaderNeedsPolicy
 		}
 		if rejected == nil {
 			rejected = l.node.SetPolicies(set, node.Source{Kind: node.SourceFile, Name: f.Name, Revision: f.Revision})

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/http"
+	"reflect"
 	"slices"
 	"syscall"
 	"time"
@@ -47,13 +48,17 @@ func New(cfg Config) (*Limiter, error) {
 	l.drainTimeout = cmp.Or(cfg.DrainTimeout, defaultDrainTimeout)
 	l.waiters = newWaiters()
 	l.routeNames.persistent = cfg.keepsCounts()
+	l.routeNames.log = cfg.Logger
+	if cfg.isEmbedded() && !reflect.ValueOf(cfg.Remote).IsZero() {
+		cfg.Logger.Warn("Remote has no Endpoints, so no daemon is asked; set them to share the limits")
+	}
 	if cfg.isEmbedded() {
 		err = l.embed(&cfg)
 	} else {
 		err = l.connect(&cfg)
 	}
 	if err == nil && cfg.Header != "" && l.policy == "" {
-		err = invalid(errors.New("set Policy to the policy whose key is in Header"))
+		err = errHeaderNeedsPolicy
 	}
 	if errors.Is(err, syscall.EADDRINUSE) {
 		err = fmt.Errorf("%w; to share the cluster of another limiter in this process, set Using to its Node", err)
@@ -76,10 +81,20 @@ func New(cfg Config) (*Limiter, error) {
 	if cfg.Header != "" {
 		opt.Key = middleware.HeaderKey(cfg.Header)
 	}
+	proxies := headers.Proxies{Networks: networks, Header: cfg.ClientIPHeader}
+	// The conditions of a named policy, and exemptions, need the standard attributes too. A client
+	// would need a lease for each combination of them.
+	mayLease := isClient && (cfg.Remote.Leases || cfg.Using != nil)
+	if opt.Policy != "" && cfg.Rate == "" && cfg.Attributes == nil && !mayLease {
+		cfg.Attributes = func(*http.Request) map[string]string { return nil }
+		if opt.Key == nil {
+			opt.Key = addressKey(proxies)
+		}
+	}
 	if cfg.Attributes != nil {
 		opt.Attributes = func(r *http.Request) map[string]string {
 			all := middleware.Attributes(r, 0)
-			if addr, ok := (headers.Proxies{Networks: networks, Header: cfg.ClientIPHeader}).ClientOf(r); ok {
+			if addr, ok := proxies.ClientOf(r); ok {
 				all["ip"] = addr.String()
 			}
 			own := cfg.Attributes(r)
@@ -93,6 +108,15 @@ func New(cfg Config) (*Limiter, error) {
 	}
 	l.middleware = middleware.New(l.backend, opt)
 	return l, nil
+}
+
+func addressKey(proxies headers.Proxies) func(*http.Request) (string, error) {
+	return func(r *http.Request) (string, error) {
+		if addr, ok := proxies.ClientOf(r); ok {
+			return headers.AddressKey(addr), nil
+		}
+		return middleware.ClientAddress(r, 0) // for its error
+	}
 }
 
 func invalid(err error) error { return fmt.Errorf("%w: %w", ErrConfig, err) }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"fmt"
+	"log/slog"
 	"runtime"
 	"runtime/debug"
 	"strings"
@@ -18,8 +19,10 @@ import (
 // the rate, and how many limits with that rate the function has created before. So the instances of a
 // program agree on it, other programs do not share it, and changes to other functions do not affect it.
 type routeNames struct {
-	persistent bool // the counts outlast this process
-	serving    atomic.Bool
+	persistent  bool // the counts outlast this process
+	serving     atomic.Bool
+	log         *slog.Logger
+	warnOfReuse sync.Once
 
 	mu      sync.Mutex
 	counts  map[string]int // by function and rate
@@ -68,6 +71,10 @@ func (n *routeNames) next(rate string) (string, *callSite) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if known, ok := n.byStack[c]; ok && n.serving.Load() {
+		n.warnOfReuse.Do(func() {
+			n.log.Warn("the same code has created a limit again after the first request, so both share their counts; "+
+				"if they are for different routes, add limit.Named", "limit", known.name)
+		})
 		return known.name, known.site
 	}
 	if n.counts == nil {

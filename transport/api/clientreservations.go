@@ -31,7 +31,8 @@ const defaultLife = 30 * time.Second
 // done or the deadline passes may still take effect: tokens that it reserved expire by themselves,
 // and a reservation that it began stays charged.
 func (c *Client) Reserve(ctx context.Context, r policy.ReserveRequest) (policy.Reservation, error) {
-	if r.ID == "" {
+	hasOwnID := r.ID == ""
+	if hasOwnID {
 		r.ID = rand.Text()
 	}
 	c.resolveSender(&r.Request)
@@ -46,8 +47,30 @@ func (c *Client) Reserve(ctx context.Context, r policy.ReserveRequest) (policy.R
 	if placeholder.Life == 0 {
 		placeholder.Life = defaultLife
 	}
+	wasLive := ctx.Err() == nil
 	res, err := c.reserve(ctx, in)
+	if hasOwnID && wasLive && err != nil && ctx.Err() != nil {
+		c.abandon(in)
+	}
 	return c.orFallback(res, err, placeholder)
+}
+
+// abandon cancels a reservation whose caller has left before its answer, or it would keep its slots and
+// tokens. It repeats the request to learn the ID.
+func (c *Client) abandon(in *drosselv1.ReserveRequest) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return
+	}
+	c.wg.Go(func() {
+		out, _ := hedge(c.ctx, c, c.deadline(), func(ctx context.Context, e *endpoint) (*drosselv1.Reservation, error) {
+			return e.reservations.Reserve(ctx, in)
+		}, func(*drosselv1.Reservation) bool { return true })
+		if out.GetId() != "" {
+			_ = c.Cancel(policy.WithAbandonment(c.ctx), out.GetId()) // otherwise it expires
+		}
+	})
 }
 
 // reserve requests a reservation. If a node defers it, reserve resends it to wait in the queue.

@@ -324,8 +324,9 @@ func TestClientReservationEnds(t *testing.T) {
 	if err := <-ended; !errors.Is(err, context.Canceled) {
 		t.Errorf("who left: %v", err)
 	}
+	eventually(t, "the repetition that would cancel it", func() bool { return len(s.came()) == 2 })
 	go func() { _, err := c.Settle(t.Context(), "AbC", nil); ended <- err }()
-	eventually(t, "it to come", func() bool { return len(s.came()) == 2 })
+	eventually(t, "it to come", func() bool { return len(s.came()) == 3 })
 	c.Close()
 	if err := <-ended; !errors.Is(err, policy.ErrUnavailable) {
 		t.Errorf("while it was closed: %v", err)

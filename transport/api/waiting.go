@@ -116,7 +116,7 @@ func (c *Client) reserveWaiting(
 	call := func(ctx context.Context, conn *grpc.ClientConn, msg *drosselv1.CheckRequest) error {
 		out, err := drosselv1.NewReservationsClient(conn).Reserve(ctx, &drosselv1.ReserveRequest{
 			Request: msg, Begin: in.GetBegin(), Life: in.GetLife(), Known: in.GetKnown(),
-			ReportLimits: in.GetReportLimits(),
+			ReportLimits: in.GetReportLimits(), Attempt: in.GetAttempt(),
 		})
 		if err != nil {
 			c.logRejection(deferred.from, err, nil)

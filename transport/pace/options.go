@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -110,6 +112,13 @@ func (o *Options) onError(ctx context.Context, err error) error {
 		return o.OnError(ctx, err)
 	case o.FailClosed, errors.Is(err, policy.ErrInvalid), undecided.IsMisconfigured(err):
 		return err
+	case errors.Is(err, policy.ErrNoPolicies):
+		warnOfNoPolicies.Do(func() {
+			slog.WarnContext(ctx, "pace: calls are sent without a limit; set Options.Rate, or give the limiter its policies",
+				"policy", o.Policy)
+		})
 	}
 	return nil
 }
+
+var warnOfNoPolicies sync.Once

@@ -26,6 +26,9 @@ func (g *Guard) ForAttempt(req *policy.Request, hasSlot bool) (Checker, *Call) {
 	if req.CheckOnly {
 		return g.lim, nil
 	}
+	if g.wrapped != nil && g.wrapped.needsSlot(req) {
+		return g.wrapped.ForAttempt(req, hasSlot)
+	}
 	c := &Call{attempt: &attempt{checker: g.lim}}
 	if !hasSlot { // or a reservation would take a second one
 		c.reserver, c.needsSlot = g.reserver, g.needsSlot(req)

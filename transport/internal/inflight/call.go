@@ -1,6 +1,7 @@
 package inflight
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -32,6 +33,7 @@ type Guard struct {
 	reserver   Reserver    // the limiter, if it makes reservations
 	policies   hasPolicies // the limiter, if it exposes its policies
 	reserveAll bool        // reserve for every request
+	wrapped    *Guard      // for the node or client that the limiter wraps, as a limit.Limiter does
 }
 
 // ErrNoReserver is returned by NewGuard if reservations are required and the Checker has none.
@@ -48,6 +50,11 @@ func NewGuard(lim Checker, reserveAll bool) (*Guard, error) {
 	if reserveAll && g.reserver == nil {
 		return nil, ErrNoReserver
 	}
+	if wrapper, ok := lim.(interface{ Unwrap() any }); ok && g.reserver == nil {
+		if backend, ok := wrapper.Unwrap().(Reserver); ok {
+			g.wrapped, _ = NewGuard(backend, false) // cannot fail
+		}
+	}
 	return g, nil
 }
 
@@ -55,8 +62,11 @@ func NewGuard(lim Checker, reserveAll bool) (*Guard, error) {
 // the Checker reserves with: see IfUsed. Otherwise the Call is nil, which is safe to Begin and End.
 // Either Checker denies a request that a pacer would delay past the deadline of its context.
 func (g *Guard) For(req *policy.Request) (Checker, *Call) {
+	if g.wrapped != nil && g.wrapped.needsSlot(req) {
+		return g.wrapped.For(req)
+	}
 	if !g.needsSlot(req) {
-		if g.policies == nil && g.reserver != nil && !req.CheckOnly {
+		if backend := cmp.Or(g.wrapped, g); backend.policies == nil && backend.reserver != nil && !req.CheckOnly {
 			o := &offeringChecker{lim: g.lim}
 			return o, &o.call
 		}
