@@ -163,3 +163,22 @@ func TestPauseIsRefused(t *testing.T) {
 		refused(t, nodes[0], inlineTen(bucket.TokenBucket), time.Second, "drossel upgrade finalize")
 	})
 }
+
+func TestResumingKeyIsSpacedBySettlements(t *testing.T) {
+	const text = "units: [out]\npolicies: {chat: {key: [user], pausable: true, limits: {out: 60k/min}}}"
+	explaining(t, text, func(t *testing.T, nodes []*Node) {
+		req := policy.Request{Policy: "chat", Key: "ann"}
+		mustPause(t, nodes[0], req, time.Second, time.Second)
+		time.Sleep(time.Second)
+		for i := range 12 {
+			time.Sleep(500 * time.Millisecond)
+			r := reserve(t, nodes[i%3], policy.ReserveRequest{Request: req, Known: map[string]int64{"out": 4000}})
+			if !r.Allowed {
+				t.Fatalf("call %d at a fifth of the rate: %+v", i, r)
+			}
+			if _, err := nodes[i%3].Settle(ctx, r.ID, map[string]int64{"out": 100}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	})
+}

@@ -1,7 +1,9 @@
 package model
 
 import (
+	"cmp"
 	"math/big"
+	"slices"
 	"time"
 )
 
@@ -92,11 +94,41 @@ func (m *Model) holdBack(a *Answer) {
 	}
 }
 
+// A turn is the delay that a request has caused for a key, after the pause with the given end.
+type turn struct {
+	key   key
+	after time.Time
+	delay time.Duration
+}
+
 // takeTurns spaces the requests that follow an admitted one.
-func (m *Model) takeTurns(demands []demand) {
+func (m *Model) takeTurns(demands []demand) (turns []turn) {
 	for k := range m.pausableKeys(demands) {
 		if delay, applies := m.spacing(k, demands); applies {
 			m.pauses[k] = pause{m.pauses[k].ends, m.pauses[k].next.Add(delay)}
+			turns = append(turns, turn{k, m.pauses[k].ends, delay})
+		}
+	}
+	slices.SortFunc(turns, func(a, b turn) int { return cmp.Compare(a.key.policy, b.key.policy) })
+	return turns
+}
+
+// settleTurns returns what a reservation has not used of its turns. Only the owner that gave a turn knows it.
+func (m *Model) settleTurns(r *Reservation, demands []demand, requests, tokens int64) {
+	used := slices.Clone(demands)
+	for i := range used {
+		used[i].cost = 0
+		for _, h := range r.held {
+			if h.id == used[i].id {
+				used[i].cost = h.total + r.lacks(h, requests, tokens)
+			}
+		}
+	}
+	for _, t := range r.turns {
+		p := m.pauses[t.key]
+		delay, applies := m.spacing(t.key, used)
+		if applies && delay < t.delay && p.ends.Equal(t.after) && m.Choose() {
+			m.pauses[t.key] = pause{p.ends, p.next.Add(delay - t.delay)}
 		}
 	}
 }

@@ -15,6 +15,7 @@ type Reservation struct {
 	parts   []Request // for each policy
 	config  Config    // at the time of the reservation
 	held    []*holding
+	turns   []turn
 	life    time.Duration
 	ends    time.Time
 	begun   bool
@@ -127,7 +128,7 @@ func (m *Model) hold(r *Reservation, parts []Request, requests, tokens int64, be
 		return a
 	}
 	if r.ends.IsZero() || hasExpired {
-		m.takeTurns(demands)
+		r.turns = append(r.turns, m.takeTurns(demands)...)
 	}
 	for _, d := range demands {
 		if h := held[d.id]; d.cost > 0 {
@@ -166,6 +167,7 @@ func (m *Model) Settle(r *Reservation, requests, tokens int64) Answer {
 		}
 	}
 	demands := m.demands(r.parts, false)
+	m.settleTurns(r, demands, requests, tokens)
 	for _, h := range charged {
 		m.charge(h.id, r.lacks(h, requests, tokens))
 	}

@@ -49,8 +49,11 @@ func (o *Owner) executePausable(
 	attempt := pauses.Attempt{c.Hold.Node, c.Hold.Number}
 	if r := c.Booking; r != nil {
 		attempt = pauses.Attempt{r.Number, r.Try}
-		if r.Verb == booking.Drop {
+		switch r.Verb {
+		case booking.Drop:
 			o.Pauses.CancelTurn(part, c.ID, now, attempt)
+		case booking.Settle:
+			o.Pauses.SettleTurn(part, c.ID, g, now, r.Number, c.Cost, c.Costs)
 		}
 	}
 	if o.asksAdmission(c, part, now) {

@@ -100,10 +100,29 @@ func (s *Store) CancelTurn(part int, key bucket.ID, now bucket.Instant, a Attemp
 	defer s.mu.Unlock()
 	for i := range s.turns {
 		if t := &s.turns[i]; t.attempt == a && t.key == key {
-			g := s.group()
-			_, _, _ = s.table.Refund(part, ID(key), g, now, int64(t.length), 0, int64(t.length)) // a failure only delays
-			g.Release()
-			*t = turn{}
+			s.endTurn(part, t, now, t.length)
 		}
 	}
+}
+
+// SettleTurn returns the part of its turn that a reservation has not used. Otherwise high estimates would
+// keep a key below its rate, and resuming, for as long as it has traffic.
+func (s *Store) SettleTurn(
+	part int, key bucket.ID, g *table.Group, now bucket.Instant, number uint64, cost int64, each []int64,
+) {
+	used := spacing(g.Limits(), cost, each)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range s.turns {
+		if t := &s.turns[i]; t.attempt[0] == number && t.key == key {
+			s.endTurn(part, t, now, max(t.length-used, 0))
+		}
+	}
+}
+
+func (s *Store) endTurn(part int, t *turn, now bucket.Instant, unused time.Duration) {
+	g := s.group()
+	defer g.Release()
+	_, _, _ = s.table.Refund(part, ID(t.key), g, now, int64(unused), 0, int64(unused)) // a failure only delays
+	*t = turn{}
 }

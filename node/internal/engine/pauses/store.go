@@ -34,7 +34,7 @@ type Store struct {
 	pausable atomic.Pointer[map[uint64]bool]
 
 	mu    sync.Mutex // makes reading and changing a group atomic, and guards the fields below
-	turns [256]turn  // the latest turns that may yet be cancelled
+	turns [256]turn  // the latest turns that may yet be cancelled or settled
 	next  uint8      // an index into turns
 }
 

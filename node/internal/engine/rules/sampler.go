@@ -11,8 +11,9 @@ import (
 // A Sampler answers most checks of a key by repeating an earlier verdict. It tracks a limited
 // number of keys, and checks of other keys are all decided. It is safe for concurrent use.
 type Sampler struct {
-	every   int   // one check in this many is decided
-	maxCost int64 // the most that a decided check may cost: the smallest burst
+	every   int           // one check in this many is decided
+	maxCost int64         // the most that a decided check may cost: the smallest burst
+	window  time.Duration // the longest of any limit
 	slots   [sampleSlots]sampleSlot
 }
 
@@ -28,6 +29,7 @@ type sampleSlot struct {
 	id       bucket.ID
 	verdict  policy.Decision
 	at       time.Duration // when the verdict was reached, on the node's timer clock
+	cost     int64         // of the check that got the verdict, without unpaid
 	repeated int           // how often the verdict was repeated
 	unpaid   int64         // the uncharged cost of checks admitted by repetition
 }
@@ -40,6 +42,7 @@ func newSampler(p *policy.Policy) *Sampler {
 	s := &Sampler{every: p.Sample, maxCost: p.Limits[0].Burst}
 	for _, l := range p.Limits {
 		s.maxCost = min(s.maxCost, l.Burst)
+		s.window = max(s.window, l.Window())
 	}
 	return s
 }
@@ -56,7 +59,7 @@ func (s *Sampler) Repeat(id bucket.ID, now time.Duration, cost int64, d *policy.
 	if !t.known || t.id != id {
 		return 0, false
 	}
-	if now-t.at > SampleLife || t.repeated >= s.every-1 {
+	if now-t.at > SampleLife || t.repeated >= s.every-1 || !t.holdsFor(cost) {
 		unpaid = max(0, min(t.unpaid, s.maxCost-cost))
 		t.unpaid -= unpaid
 		t.repeated, t.at = 0, now // other checks repeat the old verdict meanwhile
@@ -71,13 +74,24 @@ func (s *Sampler) Repeat(id bucket.ID, now time.Duration, cost int64, d *policy.
 	return 0, true
 }
 
+// holdsFor reports whether the verdict would have been the same for another cost.
+func (t *sampleSlot) holdsFor(cost int64) bool {
+	if t.verdict.Allowed {
+		return cost <= t.cost+t.verdict.Remaining
+	}
+	return cost >= t.cost
+}
+
 // Learn records the verdict or the error of a decided check. If the check was not charged, unpaid
 // passes to the next one.
-func (s *Sampler) Learn(id bucket.ID, now time.Duration, unpaid int64, d *policy.Decision, err error) {
+func (s *Sampler) Learn(id bucket.ID, now time.Duration, cost, unpaid int64, d *policy.Decision, err error) {
 	t := s.slot(id)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.id != id {
+		if t.unpaid > 0 && now-t.at < s.window { // an eviction would forget usage that still counts
+			return
+		}
 		t.known = false
 		t.id = id
 		t.unpaid = 0
@@ -88,6 +102,7 @@ func (s *Sampler) Learn(id bucket.ID, now time.Duration, unpaid int64, d *policy
 	}
 	t.known = true
 	t.verdict = *d
+	t.cost = cost
 	t.at = now
 	if !d.Allowed {
 		t.unpaid += unpaid
