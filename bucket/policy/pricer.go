@@ -150,12 +150,24 @@ func (r *pricer) answered(requested *priceList, model string) *priceList {
 	if !r.byModel || model == "" {
 		return nil
 	}
-	l, stem := r.find(model), strings.Trim(modelPattern(requested.pattern), "*")
-	isLessExact := strings.HasPrefix(foldedModel(model), stem) && literals(modelPattern(l.pattern)) <= len(stem)
+	l := r.find(model)
+	stem := strings.TrimSuffix(modelPattern(requested.pattern), "-latest")
+	isLessExact := beginsLike(foldedModel(model), stem) && literals(modelPattern(l.pattern)) <= literals(stem)
 	if l.pattern == requested.pattern || literals(l.pattern) == 0 || isLessExact {
 		return nil
 	}
 	return l
+}
+
+// beginsLike reports whether a pattern matches some prefix of text.
+func beginsLike(text, pattern string) bool {
+	first, rest, _ := strings.Cut(pattern, "*")
+	text, found := strings.CutPrefix(text, first)
+	for found && rest != "" {
+		first, rest, _ = strings.Cut(rest, "*")
+		_, text, found = strings.Cut(text, first)
+	}
+	return found
 }
 
 // usedPrice returns the price of a settled reservation, which refers to its price list by name.

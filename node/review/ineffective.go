@@ -85,3 +85,11 @@ func (r *reviewer) checkZeroLimits(p *policy.Policy) {
 		}
 	})
 }
+
+// checkShardedDebt warns about a policy whose debt in one shard does not close the others.
+func (r *reviewer) checkShardedDebt(p *policy.Policy) {
+	if p.CostAfter && p.Strict.Shards > 1 {
+		r.warnf(pathIn(p, "strict", "shards"), "policy %q: a cost after the response goes to any shard, even an empty one, "+
+			"so large costs can exceed the limit several times: remove shards", p.Name)
+	}
+}

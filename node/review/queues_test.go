@@ -12,6 +12,8 @@ func TestQueueWarnings(t *testing.T) {
 	for fields, want := range map[string]string{
 		"protect: true, fair_by: [tenant], tiers: {free: {share: 2, keep_back: 20%}, own: {unlimited: true}}": "",
 
+		rate + "consistency: strict, strict: {shards: 2}, cost: {after: true}": "remove shards",
+
 		rate + "fair_by: [tenant]":                     "fair_by has no effect",
 		rate + "tiers: {free: {share: 2}}":             `share of tier "free" has no effect`,
 		rate + "tiers: {paid: {keep_back: 20%}}":       "is the highest",

@@ -64,6 +64,7 @@ func Warnings(name string, text []byte, set *policy.Set) []policy.Problem {
 		r.checkOverrides(p)
 		r.checkFairBy(p)
 		r.checkQueueTiers(p)
+		r.checkShardedDebt(p)
 	}
 	slices.SortStableFunc(r.warnings, func(a, b policy.Problem) int {
 		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))

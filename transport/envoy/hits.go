@@ -2,6 +2,7 @@ package envoy
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	common "github.com/envoyproxy/go-control-plane/envoy/extensions/common/ratelimit/v3"
@@ -26,6 +27,31 @@ func withoutCharge(entries []*common.RateLimitDescriptor_Entry) (rest []*common.
 		return entries, ""
 	}
 	return slices.DeleteFunc(slices.Clone(entries), isChargeEntry), entries[i].GetValue()
+}
+
+// mergeCharges makes one check of the charges that differ only in their unit, because the price of output
+// may depend on the input.
+func mergeCharges(set *policy.Set, checks checkSet) checkSet {
+	isCharge := func(r *policy.Request) bool {
+		return r.Costs != nil && !r.Refund && set.CheckUsed(r.Costs) == nil // an unknown unit must fail alone
+	}
+	merged := checkSet{checks.reqs[:0], checks.indexes[:0]}
+	for i := range checks.reqs {
+		req := &checks.reqs[i]
+		at := -1
+		for unit := range req.Costs { // at most one
+			at = slices.IndexFunc(merged.reqs, func(other policy.Request) bool {
+				return isCharge(&other) && other.Costs[unit] == 0 && maps.Equal(other.Attributes, req.Attributes)
+			})
+		}
+		if at >= 0 && isCharge(req) {
+			maps.Copy(merged.reqs[at].Costs, req.Costs)
+			continue
+		}
+		merged.reqs = append(merged.reqs, *req)
+		merged.indexes = append(merged.indexes, checks.indexes[i])
+	}
+	return merged
 }
 
 // interpret sets the phases and units of the checks. Those that may follow the response are charged in

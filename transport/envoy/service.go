@@ -102,6 +102,7 @@ func (s *Service) ShouldRateLimit(ctx context.Context, in *rls.RateLimitRequest)
 	var owner *policy.APIKey
 	if source, ok := s.lim.(interface{ Policies() *policy.Set }); ok {
 		set := source.Policies()
+		checks = mergeCharges(set, checks)
 		looks = s.interpret(set, in, checks)
 		if set.APIKeys() != nil && !slices.ContainsFunc(checks.reqs, func(r policy.Request) bool { return r.Refund }) {
 			ctx, owner = policy.WithIdentity(ctx)
