@@ -7,6 +7,7 @@
 //	cors.go      answers the preflight requests of browsers
 //	identity.go  authenticates the customer, independently of all policies
 //	route.go     selects the upstream, and checks the path and the query
+//	bodies.go    bounds the memory of request bodies
 //	models.go    restricts calls and model lists to the customer's models
 //	stored.go    restricts the objects that the provider stores to their owners
 //	authorize.go applies both to the body, and refuses usage without a price

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"runtime/debug"
 	"sync"
 	"time"
 
@@ -86,6 +87,7 @@ type Proxy struct {
 	usageCache   usageCache
 	idKey        *storedid.Key
 	background   *follower
+	bodies       *bodyBudget
 	left         []*backgroundCall // by an earlier process, until Resume
 
 	closing   context.Context // the parent of all requests' contexts
@@ -131,6 +133,7 @@ func New(cfg Config) *Proxy {
 	p := &Proxy{cfg: cfg, targets: make(map[string]*target), transport: newTransport(cfg.Timeouts.Connect)}
 	p.closing, p.cancelAll = context.WithCancel(context.Background())
 	p.metrics = newMetrics()
+	p.bodies = newBodyBudget(debug.SetMemoryLimit(-1) / 3)
 	p.proxyWarning = headers.ProxyWarning{
 		Proxies: headers.Proxies{Networks: cfg.TrustedNetworks, Header: cfg.ClientIPHeader}, Logger: cfg.Logger,
 		Advice: "if policies or API keys use addresses, set --trusted-networks to include the proxy, and " +
@@ -269,6 +272,12 @@ func (p *Proxy) serve(w *responseWriter, r *http.Request, t *target, path string
 	}
 	if r.ContentLength != 0 { // the server clears the deadline at the end of the body
 		_ = w.control.SetReadDeadline(time.Now().Add(uploadTimeout))
+	}
+	if size := r.ContentLength; size > smallBody && size <= largestBody {
+		if !p.bodies.acquire(r.Context(), ex.ids.Owner, size) {
+			return &refusal{http.StatusServiceUnavailable, refused, "Too many large requests are in flight. Try again."}
+		}
+		defer p.bodies.release(ex.ids.Owner, size)
 	}
 	ctx := context.WithValue(r.Context(), exchangeKey{}, ex)
 	if p.cfg.ContinueTrace != nil {
