@@ -182,6 +182,14 @@ func TestKeys(t *testing.T) {
 	if !maps.EqualFunc(first.Data, upgraded.Secret.Data, slices.Equal) {
 		t.Errorf("an upgrade has changed the keys from %q to %q", first.Data, upgraded.Secret.Data)
 	}
+	disk := new(corev1.PersistentVolumeClaim)
+	disk.Name = "data-drossel-0"
+	if _, err := render(t, "", disk); err == nil || !strings.Contains(err.Error(), "drossel-keys is missing") {
+		t.Errorf("with a disk whose Secret was deleted: %v", err)
+	}
+	if _, err := render(t, "", disk, first); err != nil {
+		t.Error(err)
+	}
 	given := must(t, "clusterSecret: {existingSecret: a, key: b}\nadminToken: {existingSecret: c}")
 	from := given.pod().Spec.Volumes[0].Projected.Sources
 	if given.Secret != nil || from[0].Secret.Name != "a" || from[0].Secret.Items[0].Key != "b" || from[1].Secret.Name != "c" || from[1].Secret.Items[0].Key != "admin-token" {
@@ -264,9 +272,9 @@ func TestValidation(t *testing.T) {
 	}
 	must(t, strict+"extraArgs: ['--redis=redis://redis:6379']")
 	for values, want := range map[string]int{ // the Job's exit code, or -1 without a Job
-		"validatePolicies: false":    -1,
-		good + "replicas: 5":         -1,
-		good + "image: {tag: newer}": 0,
+		"validatePolicies: false":                     -1,
+		good + "replicas: 5":                          -1,
+		good + "image: {tag: newer}":                  0,
 		strings.Replace(good, "10/min", "20/min", 1):  0,
 		strings.Replace(good, "limits", "limts", 1):   1,
 		"policies: 'version: [1'":                     1,
@@ -311,6 +319,7 @@ func TestRefused(t *testing.T) {
 
 		"llmProxy: {upstreams: [{name: a, url: 'https://key@provider.test'}]}": "at '/llmProxy/upstreams/0/url'",
 
+		"policies: {exempt: [{id: 1234567890123456789}]}":  "rounded a long number",
 		"{kind: DaemonSet, autoscaling: {enabled: true}}":  "a DaemonSet has one node on each machine",
 		"autoscaling: {enabled: true, maxReplicas: 2}":     "minReplicas is more than maxReplicas",
 		"{policies: a, policiesFrom: {configMap: limits}}": "want one of them",

@@ -18,7 +18,8 @@ imagePullSecrets: [] # [{name: registry}]
 nameOverride: ""
 fullnameOverride: ""
 
-# The policies (see `drossel policy init`), as text (--set-file policies=limits.yaml) or as nested values. A change
+# The policies (see `drossel policy init`), as text: --set-file policies=limits.yaml, or "policies: |". In nested values,
+# quote all that a condition matches, because Helm changes NO, 0123 and 1.10. A change
 # reaches the nodes within a minute or two, without a restart.
 policies: null
 # Alternatively, an existing ConfigMap with the policies.

@@ -1,4 +1,7 @@
 {{- with .Values.policies }}
+{{- if and (kindIs "map" .) (regexMatch `[:,\[]\d{17,}[,\]}]|\de\+\d+[,\]}]` (toJson .)) }}
+{{- fail "policies: Helm has rounded a long number, which would then match nothing. Quote it, or write the policies as text: policies: |" }}
+{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
