@@ -63,6 +63,42 @@ def test_methods_of_a_view(faked, create):
     assert names(limiter) == ["items", "items.get", "items", "items.get", "items", "items.post"]
 
 
+@pytest.mark.parametrize(
+    ("declared", "want"),
+    [
+        ([], ["items:100/min", "items:5/min", "items:5/min:2"]),
+        (["GET", "POST"], ["items", "items:2", "items:5/min:2"]),
+    ],
+)
+def test_throttles_that_are_chosen_for_each_request(faked, declared, want):
+    client, limiter = faked(Drossel)
+    apps.set_up_django()
+    from django import http, test, urls
+    from rest_framework.views import APIView
+
+    from drossel.rest_framework import throttle
+
+    rates = {"GET": "100/min", "POST": "5/min", "PUT": "5/min"}
+    throttles = {method: throttle(client, rate=rate) for method, rate in rates.items()}
+
+    class Items(APIView):
+        throttle_classes = tuple(throttles[method] for method in declared)
+
+        def get_throttles(self):
+            self.throttle_classes = [throttles[self.request.method]]
+            return super().get_throttles()
+
+        def get(self, _):
+            return http.HttpResponse()
+
+        post = put = get
+
+    apps.urlpatterns[:] = [urls.path("", Items.as_view(), name="items")]
+    for method in rates:
+        test.Client().generic(method, "/")
+    assert names(limiter) == want
+
+
 def test_rates_on_one_route(faked):
     client, limiter = faked(AsyncDrossel)
     outer = drossel.fastapi.limit(client, rate="100/min", skip=lambda request: "skip" in request.query_params)

@@ -52,6 +52,7 @@ class Core:
         self.denials = Denials()
         self.endings = Endings(self.runtime, self.denials.forget)
         self.middleware_names = MiddlewareNames()
+        self.throttle_names = MiddlewareNames()
         self._waiters = Waiters(self.runtime, self.check)
         self._warnings: set[str] = set()
 

@@ -26,9 +26,12 @@ _streams: WeakKeyDictionary[object, list[Admission]] = WeakKeyDictionary()
 
 
 def decide(
-    guard: Guard, request: Any, ip: str | None, view: Any, gone: IsAbandoned = None
+    guard: Guard, request: Any, ip: str | None, view: Any, gone: IsAbandoned = None, suffix: str = ""
 ) -> tuple[Any, Admission | None]:
-    """Returns the response if the request is refused, and otherwise any admission for `follow`."""
+    """Returns the response if the request is refused, and otherwise any admission for `follow`.
+
+    `suffix` ends the default name of a rate.
+    """
     match = request.resolver_match  # None if a test calls the view directly
     incoming = Incoming(
         method=request.method,
@@ -37,7 +40,7 @@ def decide(
         ip=ip or "",
         header=lambda name: request.headers.get(name, ""),
         root=request.path.removesuffix(request.path_info),
-        view=with_method(_view_name(request), match.func, view) if match else getattr(view, "__qualname__", "view"),
+        view=name_of(request, view) + suffix,
         pattern="/" + match.route.removeprefix("^").removesuffix("$") if match else "",
     )
     passage = passage_of(request.META, getattr(request, "scope", None))
@@ -45,6 +48,12 @@ def decide(
     if refusal and custom is None:
         custom = HttpResponse(refusal.body, status=refusal.status, headers=refusal.headers)
     return custom, admission
+
+
+def name_of(request: Any, view: Any) -> str:
+    """Returns the default name of the rates of a view."""
+    match = request.resolver_match
+    return with_method(_view_name(request), match.func, view) if match else getattr(view, "__qualname__", "view")
 
 
 def _view_name(request: Any) -> str:

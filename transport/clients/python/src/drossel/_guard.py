@@ -154,10 +154,14 @@ class Guard:
         """Returns the default name of the rate of a new ASGI or WSGI middleware, or ""."""
         return self._core.middleware_names.next(self.unnamed_rate) if self.unnamed_rate else ""
 
+    def name_throttle(self) -> str:
+        """Returns what tells a new throttle from the others that a view may choose for a request, or ""."""
+        return self._core.throttle_names.next(self.unnamed_rate) if self.unnamed_rate else ""
+
     async def decide(self, request: Any, passage: Passage, incoming: Incoming, gone: IsAbandoned = None) -> Verdict:
         """Raises if a function among the options does. `gone` reports whether the client has disconnected."""
         options, core = self._options, self._core
-        core.middleware_names.serving = True
+        core.middleware_names.serving = core.throttle_names.serving = True
         # Before `skip`, which must not change the names of later rates.
         name = self.unnamed_rate and passage.name_rate(incoming.view or incoming.middleware, self)
         if await self._call(options.get("skip"), request):

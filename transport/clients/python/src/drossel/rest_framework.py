@@ -11,8 +11,8 @@ from rest_framework.settings import api_settings
 from rest_framework.throttling import BaseThrottle
 
 from ._decision import Decision
-from ._django import decide, follow
-from ._guard import Guard, decision_in
+from ._django import decide, follow, name_of
+from ._guard import Guard, decision_in, passage_of
 from ._options import Options
 from ._outcome import Admission
 from ._runtime import run
@@ -36,18 +36,39 @@ def throttle(drossel: Drossel, **options: Unpack[Options]) -> type[Any]:
     `APIException`.
     """
     guard = Guard(drossel, Drossel, options)
+    own_name = guard.name_throttle()
 
     class DrosselThrottle(BaseThrottle):  # type: ignore[misc]
+        _drossel_guard = guard
+
         def allow_request(self, request: Any, view: Any) -> bool:
             # Without NUM_PROXIES, get_ident would believe any X-Forwarded-For.
             ip = request.META.get("REMOTE_ADDR") if api_settings.NUM_PROXIES is None else self.get_ident(request)
             hooks = _Hooks(view, request)
-            refusal, hooks.admission = decide(guard, request, ip, type(view))
+            suffix = "" if guard in _number_declared(request, view) else f":{own_name}"
+            refusal, hooks.admission = decide(guard, request, ip, type(view), suffix=suffix)
             if refusal is not None:
                 raise _Refused(refusal)
             return True
 
     return DrosselThrottle
+
+
+def _number_declared(request: Any, view: Any) -> list[Guard]:
+    """Numbers the rates that a view declares, and returns their guards.
+
+    `get_throttles` may choose among these and others, so the order in which they run cannot name them.
+    """
+    routed = getattr(request.resolver_match, "func", None)
+    declared = getattr(routed, "initkwargs", {}).get("throttle_classes", type(view).throttle_classes)
+    if not isinstance(declared, list | tuple):  # such as a property, which chooses for each request too
+        return []
+    guards: list[Guard] = [kind._drossel_guard for kind in declared if hasattr(kind, "_drossel_guard")]
+    passage = passage_of(request.META, getattr(request, "scope", None))
+    for guard in guards:
+        if guard.unnamed_rate:
+            passage.name_rate(name_of(request, type(view)), guard)
+    return guards
 
 
 class _Refused(Exception):
