@@ -37,6 +37,7 @@ export function onClose(response: ServerResponse, listener: () => void): void {
   };
   pending.add(close);
   response.once("close", close);
+  response.once("finish", close); // the response of a serverless adapter never closes
 }
 
 function listenersOf(carrier: Duplex): Set<() => void> {

@@ -6,9 +6,11 @@ import { Drossel } from "./client.js";
 import { isClosed } from "./connection.js";
 import { guard } from "./guard.js";
 import type { LimitOptions } from "./limit-options.js";
+import { rateName } from "./rate-names.js";
 import { patternOf } from "./route-pattern.js";
 import { callerLine } from "./route-rate.js";
 import { onEnd } from "./server-response.js";
+import { warnOnce } from "./warnings.js";
 
 /** What the requests of Express and Fastify have in common. */
 export interface NestRequest {
@@ -56,13 +58,32 @@ function underlyingRequest(context: ExecutionContext): unknown {
   return (isGraphQL ? context.getArgByIndex<{ req?: object } | undefined>(2)?.req : context.getArgByIndex(0)) ?? {};
 }
 
+/** For each client, the controller that has first used a default name. */
+const controllers = new WeakMap<Drossel, Map<string, Type>>();
+
+/** Warns if two controllers have one name. Numbering them as requests arrive would differ between instances. */
+function warnIfShared(drossel: Drossel, name: string, controller: Type): void {
+  const byName = controllers.get(drossel) ?? new Map<string, Type>();
+  const first = byName.get(name) ?? controller;
+  controllers.set(drossel, byName.set(name, first));
+  if (first !== controller) {
+    warnOnce(drossel, `two controllers of one name share the counts of ${name}: give each limit the option policy`);
+  }
+}
+
 class LimitGuard<R extends object> implements CanActivate {
+  readonly #drossel: Drossel;
+  readonly #unnamedRate: string | undefined;
   readonly #decide: ReturnType<typeof guard<R>>;
   readonly #skip: LimitOptions<R>["skip"];
 
   constructor(drossel: Drossel, options: LimitOptions<R>, line: string) {
     if ("onDeny" in options) {
       throw new TypeError("drossel: a NestJS guard has no option onDeny; use an exception filter");
+    }
+    this.#drossel = drossel;
+    if (options.rate && !options.policy) {
+      this.#unnamedRate = typeof options.rate === "string" ? options.rate : "dynamic";
     }
     this.#decide = guard(drossel, options, line);
     this.#skip = options.skip;
@@ -78,13 +99,17 @@ class LimitGuard<R extends object> implements CanActivate {
     const request = context.switchToHttp().getRequest<R & NestRequest>();
     const reply = context.switchToHttp().getResponse<ServerResponse | FastifyReply>();
     const response = "raw" in reply ? reply.raw : reply;
+    const scope = `${context.getClass().name}.${context.getHandler().name}`;
+    if (this.#unnamedRate) {
+      warnIfShared(this.#drossel, rateName(this.#unnamedRate, scope), context.getClass());
+    }
     const { status, headers, body = "", stale, ender } = await this.#decide(request, {
       method: request.method,
       host: request.hostname,
       path: request.originalUrl,
       pattern: () => patternOf(request),
       ip: request.ip,
-      scope: `${context.getClass().name}.${context.getHandler().name}`,
+      scope,
       header: (name) => request.headers[name],
       isAbandoned: () => isClosed(response),
     });

@@ -5,6 +5,7 @@ import { EventEmitter, once } from "node:events";
 import http from "node:http";
 import http2 from "node:http2";
 import { connect } from "node:net";
+import { Writable } from "node:stream";
 import { test } from "node:test";
 
 import { getRequestListener } from "@hono/node-server";
@@ -109,3 +110,13 @@ for (const [name, route] of Object.entries(upgrades)) {
     assert.deepEqual(await node.next("/v1/settle"), { path: "/v1/settle", id: "a", used: {}, failed: false });
   });
 }
+
+test("express: a serverless response frees its slot, although it never closes", async (t) => {
+  const { node, drossel } = await setUp(t, http.createServer());
+  const app = express().use(limitExpress(drossel, SLOT), (_, response) => response.end("ok"));
+  const request = Object.assign(new http.IncomingMessage({ remoteAddress: "127.0.0.1" }), { method: "GET", url: "/" });
+  const response = new http.ServerResponse(request);
+  response.assignSocket(new Writable({ write: (_chunk, _encoding, done) => done() }));
+  app.handle(request, response);
+  assert.equal((await node.next("/v1/settle")).id, "a");
+});

@@ -49,6 +49,18 @@ it("asks skip before it refuses a GraphQL handler", async () => {
   await expect(skipping("/other").canActivate(context)).rejects.toThrow("limits HTTP routes");
 });
 
+it("warns if two controllers of one name share a default name", async () => {
+  const warn = jest.spyOn(console, "warn").mockImplementation(() => {});
+  const guard = limit(new FakeDrossel(), { rate: "5/min" });
+  const incoming = { method: "GET", hostname: "a", originalUrl: "/", ip: "192.0.2.1", headers: {} };
+  const [v1, v2] = [class Users {}, class Users {}];
+  for (const [controller, warnings] of [[v1, 0], [v1, 0], [v2, 1], [v2, 1]] as const) {
+    await guard.canActivate(new ExecutionContextHost([incoming, { headersSent: true }], controller, function list() {}));
+    expect(warn).toHaveBeenCalledTimes(warnings);
+  }
+  warn.mockRestore();
+});
+
 describe.each([["express", ExpressAdapter], ["fastify", FastifyAdapter]])("%s", (user, Adapter) => {
   async function start(useValue: Drossel) {
     const providers = [{ provide: Drossel, useValue }];
