@@ -210,3 +210,49 @@ func TestFallbackWithoutOwner(t *testing.T) {
 		})
 	}
 }
+
+// Node a owns the backend. A call begins at b, and every way to end it must free its slot.
+func TestEndFreesTheSlot(t *testing.T) {
+	for name, run := range map[string]func(t *testing.T, a, b, c *testNode){
+		"at its first node, after an extension elsewhere": func(t *testing.T, a, b, c *testNode) {
+			call := b.start(t.Context(), b.backendRequest(1), 0).want(t, transport.TurnGiven, true, 0)
+			time.Sleep(maintenanceInterval / 2)
+			extension := c.backendRequest(1)
+			extension.Number = call.Number
+			c.client.Extend(extension)
+			synctest.Wait()
+			b.client.End(key, call.Number, transport.TicketDone)
+		},
+		"at a node that is cut off": func(t *testing.T, a, b, c *testNode) {
+			call := b.start(t.Context(), b.backendRequest(1), 0).want(t, transport.TurnGiven, true, 0)
+			setOwner(cluster.Nobody, c)
+			c.client.End(key, call.Number, transport.TicketDone)
+			time.Sleep(callLife / 2)
+			setOwner(0, c)
+		},
+		"before the owner knows of the call": func(t *testing.T, a, b, c *testNode) {
+			setOwner(cluster.Nobody, b)
+			call := b.start(t.Context(), b.backendRequest(1), 0).want(t, transport.TurnGiven, false, 0)
+			c.client.End(key, call.Number, transport.TicketDone)
+			time.Sleep(callLife / 2)
+			setOwner(0, b)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				nodes := newNodes(t, "a", "b", "c")
+				run(t, nodes[0], nodes[1], nodes[2])
+				time.Sleep(2 * maintenanceInterval)
+				if slots := nodes[0].server.Stats()[0].Turns; slots != 0 {
+					t.Errorf("the owner counts %d calls, want 0", slots)
+				}
+				time.Sleep(endRetention + time.Second)
+				for _, n := range nodes {
+					if n.client.sweepCalls() {
+						t.Errorf("%s keeps state", n.cl.Name)
+					}
+				}
+			})
+		})
+	}
+}

@@ -34,12 +34,20 @@ func (c *Client) backend(id bucket.ID) *backendState {
 	if b == nil {
 		b = new(backendState)
 		c.backends[id] = b
-		if len(c.backends) == 1 && len(c.wake) == 0 {
-			c.wake <- struct{}{}
+		if len(c.backends) == 1 {
+			c.wakeMaintenance()
 		}
 	}
 	b.lastUsed = c.cl.Elapsed()
 	return b
+}
+
+// wakeMaintenance ends the sleep of maintainCalls. It does not block.
+func (c *Client) wakeMaintenance() {
+	select {
+	case c.wake <- struct{}{}:
+	default:
+	}
 }
 
 // trackCall counts r as a call in flight that expires after life. c.mu is held.
@@ -104,8 +112,8 @@ func (c *Client) maintainCalls(ctx context.Context) {
 	}
 }
 
-// sweepCalls reports calls in flight to new owners, and removes expired calls and idle backends. It
-// reports whether any backend is left.
+// sweepCalls reports calls in flight and recent ends to new owners, and removes expired calls and idle
+// backends. It reports whether anything is left.
 func (c *Client) sweepCalls() (inUse bool) {
 	c.sendMu.Lock()
 	defer c.sendMu.Unlock()
@@ -129,5 +137,5 @@ func (c *Client) sweepCalls() (inUse bool) {
 	for _, r := range moved {
 		c.move(r, c.route(r.ID))
 	}
-	return inUse
+	return c.resendEnds(now) || inUse
 }

@@ -43,6 +43,7 @@ type Client struct {
 	// sendMu is held while sending a message about a call in flight, so that the end of the call is
 	// the last message that its owner receives.
 	sendMu sync.Mutex
+	ends   []sentEnd // the oldest first; sendMu guards it
 
 	mu       sync.Mutex          // never held while sending; guards the following
 	requests map[uint64]*Request // by number
@@ -241,16 +242,26 @@ func (c *Client) receive(from link, turn transport.Turn) {
 func (c *Client) End(id bucket.ID, number uint64, how transport.TicketVerb) {
 	c.sendMu.Lock()
 	defer c.sendMu.Unlock()
+	end := transport.Ticket{Verb: how, ID: id, Number: number}
 	owner := c.route(id)
+	var holder link
 	c.mu.Lock()
 	if r := c.requests[number]; r != nil {
-		owner = r.link
+		holder = r.link
 		c.remove(r)
 	}
 	c.mu.Unlock()
-	if owner != nil {
-		owner.Send(transport.Ticket{Verb: how, ID: id, Number: number}, nil)
+	if holder != nil {
+		holder.Send(end, nil)
 	}
+	if holder != nil && holder == owner {
+		return
+	}
+	// Another node may have begun or extended the call, and keeps its slot until the owner reports the end.
+	if owner != nil {
+		owner.Send(end, nil)
+	}
+	c.rememberEnd(end, owner)
 }
 
 // remove forgets a granted request. c.sendMu and c.mu are held.

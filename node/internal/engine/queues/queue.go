@@ -211,12 +211,10 @@ func (q *keyQueue) transfer(e *entry, to Sender) {
 	}
 }
 
-// end handles the verbs that end a grant.
+// end handles the verbs that end a grant. The queue has the entry that t names.
 func (q *keyQueue) end(now time.Duration, from Sender, t *transport.Ticket) {
 	e, outcome := q.entries[t.Number], protect.Unknown
 	switch {
-	case e == nil:
-		return
 	case t.Verb == transport.TicketDone:
 		outcome = protect.Succeeded
 	case t.Verb == transport.TicketFailed:

@@ -38,6 +38,7 @@ type Server struct {
 	queues    map[bucket.ID]*keyQueue
 	connected map[Sender]bool // the receivers of broadcasts
 	waiters   int             // in all queues
+	ended     earlyEnds
 	closed    bool
 }
 
@@ -80,9 +81,13 @@ func (s *Server) Handle(from Sender, t *transport.Ticket, g *table.Group) {
 	q, now := s.queues[t.ID], s.cl.Elapsed()
 	switch {
 	case t.Verb > transport.TicketRuns:
-		if q != nil {
+		if q != nil && q.entries[t.Number] != nil {
 			q.end(now, from, t)
+		} else if t.Verb != transport.TicketLeaves && (q == nil || q.kind == transport.ForBackend) {
+			s.ended.add(t.Number) // a call that has left one connection may return on another
 		}
+	case t.Verb == transport.TicketRuns && s.ended.has(t.Number):
+		from.Answer(transport.Turn{Verdict: transport.TurnEnded, Number: t.Number})
 	case s.closed || g == nil || !s.owns(t.ID):
 		from.Answer(transport.Turn{Verdict: transport.TurnMoved, Number: t.Number})
 	default:
