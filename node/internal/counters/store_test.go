@@ -214,6 +214,28 @@ func TestPolicyOfKey(t *testing.T) {
 	})
 }
 
+// A reset of a counter must not return the hits of its earlier windows to the policy.
+func TestDeleteRefundsOnlyChargedHits(t *testing.T) {
+	for _, verb := range []cell.Verb{cell.Count, cell.Block, cell.CountBelow} {
+		run(t, func(t *testing.T, a, b *Store) {
+			hit := cell.Call{Key: "rl:ann", Op: cell.Op{Verb: verb, Amount: 1, Limit: 1, Life: time.Minute, Span: time.Minute}}
+			for range 2 {
+				time.Sleep(2 * time.Minute)
+				for range 5 {
+					apply(t, a, hit)
+				}
+			}
+			time.Sleep(30 * time.Second)
+			apply(t, b, cell.Call{Key: hit.Key, Op: cell.Op{Verb: cell.Delete}})
+			var d policy.Decision
+			must(t, a.engine.Check(t.Context(), &policy.Request{Policy: "api", Key: "ann", Cost: 3, CheckOnly: true}, &d))
+			if d.Allowed || d.Remaining != 2 {
+				t.Errorf("verb %d: %+v, want 2 of 3 remaining", verb, d)
+			}
+		})
+	}
+}
+
 func TestAddresses(t *testing.T) {
 	run(t, func(t *testing.T, a, b *Store) {
 		for _, tt := range []struct {
