@@ -59,3 +59,30 @@ policies:
 		}
 	})
 }
+
+func TestFullTableAdmitsBans(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := startCluster(t, new(mem.Network), 3, func(_ int, c *Config) {
+			c.Policies = set(t, `policies:
+  anonymous: {key: [ip], limits: {requests: 100/d}}
+  login: {key: [user], block_for: 48h, limits: {requests: 1/d}}
+  trial: {key: [user], block_for: 48h, shadow: true, limits: {requests: 1/d}}`)
+			c.TableBytes = 32 << 10
+			c.Ring.Partitions = 7
+		})
+		each := func(f func(policy.Decision)) {
+			for i := range 30 {
+				f(check(t, nodes[i%3], policy.Request{Policy: "login", Key: fmt.Sprint("user", i)}))
+				check(t, nodes[i%3], policy.Request{Policy: "trial", Key: fmt.Sprint("user", i)})
+			}
+		}
+		each(func(d policy.Decision) { wantAdmitted(t, d) })
+		for i := range 4000 {
+			check(t, nodes[0], policy.Request{Policy: "anonymous", Key: fmt.Sprint("address", i)})
+		}
+		each(func(d policy.Decision) { wantBan(t, d, 48*time.Hour) })
+		if started := sumStats(nodes, "login").Bans.Started; started != 30 {
+			t.Errorf("%d bans have started, want 30", started)
+		}
+	})
+}

@@ -6,7 +6,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// A full table still admits the keys of customers who have a record. The key's owner cannot recognize
+// A full table still admits bans, and the keys of customers who have a record. The owner cannot recognize
 // them, because it sees only a hash. So after a refusal this node tells it, and asks again.
 
 // protection is how far a key has got in that exchange.
@@ -14,14 +14,14 @@ type protection uint8
 
 const (
 	protectionUnasked protection = iota
-	protectionDue                // the table has refused a key that may be a customer's
+	protectionDue                // the table has refused a ban, or a key that may be a customer's
 	protectionAsked
 )
 
 // onFull handles the answer that the owner has no memory for a key.
 func (e *Engine) onFull(k *key, d *policy.Decision) {
 	switch {
-	case k.protection != protectionAsked && e.isKeyedByCustomer(k):
+	case k.protection != protectionAsked && (k.Plan.IsBan || e.isKeyedByCustomer(k)):
 		k.protection = protectionDue
 	case !k.forgetID(d): // a retry would find the table full again
 		e.fallBack(k, d)
@@ -35,11 +35,15 @@ func (e *Engine) isKeyedByCustomer(k *key) bool {
 	return p != nil && len(p.Key) == 1 && p.Key[0] == e.Rules.Load().Policies.CustomerAttribute()
 }
 
-// protect asks the owner to make room for a key, if its customer has a record. The key must then be
-// asked again, unless it is done.
+// protect asks the owner to make room for a ban, or for a key whose customer has a record. The key must
+// then be asked again, unless it is done.
 func (e *Engine) protect(ctx context.Context, k *key, req *policy.Request, d *policy.Decision) {
 	k.protection = protectionAsked
-	k.askAgain = e.Identity.HasCustomerRecord(e.Rules.Load(), req) && e.Owner.Protect(ctx, k.ID, k.until)
+	if k.Plan.IsBan {
+		k.askAgain = e.Owner.ProtectBan(ctx, k.ID, k.until)
+	} else {
+		k.askAgain = e.Identity.HasCustomerRecord(e.Rules.Load(), req) && e.Owner.Protect(ctx, k.ID, k.until)
+	}
 	if !k.askAgain {
 		e.onFull(k, d)
 	}

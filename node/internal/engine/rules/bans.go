@@ -64,7 +64,7 @@ func (b *Builder) banPlan(limited *Plan, name string) (pl *Plan, err error) {
 		Count: 1, Per: time.Millisecond, Burst: p.BlockFor.Milliseconds(), Durable: true, Tag: tagOf(p.Name, name),
 	}
 	pl = &Plan{
-		builder: b, version: limited.version, Name: p.Name, Policy: p, Counts: limited.Counts,
+		builder: b, version: limited.version, Name: p.Name, Policy: p, Counts: limited.Counts, IsBan: true,
 		Limits: []policy.Limit{{Name: name, Limit: limit, OnUnreachable: policy.UnreachableAllow}},
 		info:   []limitInfo{{name: name}}, shares: new(shares),
 	}
