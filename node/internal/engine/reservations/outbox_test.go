@@ -43,7 +43,8 @@ func newOwner(t testing.TB) *fakeOwner {
 				return true
 			})
 		},
-		routes: func() any { return o.route }, owner: func(int) int { return o.route }, elapsed: func() time.Duration { return o.now },
+		timeOfDay: func() time.Time { return time.Unix(0, int64(o.now)) },
+		routes:    func() any { return o.route }, owner: func(int) int { return o.route }, elapsed: func() time.Duration { return o.now },
 	})
 	return o
 }

@@ -19,7 +19,8 @@ import (
 // wallClock is the time of a synctest bubble.
 type wallClock struct{}
 
-func (wallClock) Now() bucket.Instant { return bucket.Instant(time.Now().UnixNano()) }
+func (wallClock) Now() bucket.Instant  { return bucket.Instant(time.Now().UnixNano()) }
+func (wallClock) TimeOfDay() time.Time { return time.Now() }
 
 // testStore is a store in memory, with faults.
 type testStore struct {

@@ -1,0 +1,100 @@
+package sim
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+const waitingPolicies = `policies: {
+  quota: {key: [k], consistency: direct, limits: [{name: short, quota: 30/min}, {name: long, quota: 300/day}]},
+  fixed: {key: [k], consistency: direct, limits: [
+    {name: short, rate: 30/min, algorithm: fixed_window}, {name: long, quota: 300/day}]},
+  log: {key: [k], consistency: direct, limits: [
+    {name: short, rate: 30/min, algorithm: sliding_window}, {name: long, quota: 300/day}]}}`
+
+// cutOffFleet returns three nodes, of which "a" has no quorum until heal is called.
+func cutOffFleet(t *testing.T) (f *fleet, heal func()) {
+	g := &fleetGroup{policy: "p", key: "x", limits: []bucket.Limit{{Count: 1, Per: time.Hour, Burst: 10}}}
+	f = newFleet(t, 1, []*fleetGroup{g}, nil)
+	for _, name := range []string{"a", "b", "c"} {
+		f.start(name)
+	}
+	f.settle()
+	f.apply(waitingPolicies)
+	time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute)))
+	heal = f.cut("a")
+	time.Sleep(5 * time.Second)
+	return f, heal
+}
+
+// What a fallback has admitted counts in the window in which it was admitted, not in that of its delivery.
+func TestFallbackUsageStaysInItsWindow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, heal := cutOffFleet(t)
+		var reqs []policy.Request
+		for _, name := range []string{"quota", "fixed", "log"} {
+			reqs = append(reqs, policy.Request{Policy: name, Key: "plain"}, policy.Request{Policy: name, Key: "id", ID: name})
+		}
+		for _, req := range reqs {
+			req.Cost = 7
+			if d, err := f.get("a").Check(t.Context(), req); err != nil || !d.Allowed || !d.Degraded {
+				t.Fatalf("%+v: %+v, %v", req, d, err)
+			}
+		}
+		time.Sleep(125 * time.Second) // longer than request IDs are remembered
+		heal()
+		time.Sleep(20 * time.Second)
+		for _, req := range reqs {
+			usage, err := f.get("b").Usage(t.Context(), policy.Request{Policy: req.Policy, Key: req.Key})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if short, long := usage.Limits[0].Used, usage.Limits[1].Used; short != "0" || long != "7" {
+				t.Errorf("%s %s: %s used of the minute and %s of the day, want 0 and 7", req.Policy, req.Key, short, long)
+			}
+		}
+	})
+}
+
+// A refund that follows its check at the same node finds the charge, however soon the owner is back.
+func TestRefundFindsFallbackUsage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, heal := cutOffFleet(t)
+		a := f.get("a")
+		var open []policy.Request
+		for i := range 20 {
+			req := policy.Request{Policy: "quota", Key: fmt.Sprint("k", i), Cost: 7}
+			if d, err := a.Check(t.Context(), req); err != nil || !d.Allowed || !d.Degraded {
+				t.Fatalf("%+v, %v", d, err)
+			}
+			open = append(open, req)
+		}
+		heal()
+		done := make(chan struct{})
+		for _, req := range open {
+			go func() {
+				defer func() { done <- struct{}{} }()
+				look := policy.Request{Policy: req.Policy, Key: req.Key, CheckOnly: true}
+				for d, _ := a.Check(t.Context(), look); d.Degraded; d, _ = a.Check(t.Context(), look) {
+					time.Sleep(time.Millisecond)
+				}
+				req.Refund = true
+				if _, err := a.Check(t.Context(), req); err != nil {
+					t.Error(err)
+				}
+				time.Sleep(3 * time.Second)
+				if d, err := a.Check(t.Context(), look); err != nil || d.Remaining != 30 {
+					t.Errorf("%s: %d of 30 remain after the refund, %v", req.Key, d.Remaining, err)
+				}
+			}()
+		}
+		for range open {
+			<-done
+		}
+	})
+}
