@@ -132,6 +132,10 @@ func without[E comparable](all []E, one E) []E {
 	return slices.Delete(all, at, at+1)
 }
 
+// tieWidth is the fraction of a cost up to which tags count as equal. Otherwise rounding errors would
+// order flows, instead of their arrival.
+const tieWidth = 1e-9
+
 // First returns the waiter to serve next, or nil.
 func (q *Queue[T]) First() *Waiter[T] {
 	var first *tier[T]
@@ -145,7 +149,7 @@ func (q *Queue[T]) First() *Waiter[T] {
 	}
 	next := first.active[0]
 	for _, f := range first.active {
-		if f.tag < next.tag {
+		if next.tag-f.tag > tieWidth*f.waiters[0].Cost {
 			next = f
 		}
 	}
@@ -203,7 +207,7 @@ func (q *Queue[T]) Ahead(w *Waiter[T]) float64 {
 // servedWithin returns the cost of the waiters that start before lead is served, out of the given
 // number of waiters with a total cost.
 func servedWithin(lead, cost float64, waiters int, winsTies bool) float64 {
-	each, tie := cost/float64(waiters), -1e-9
+	each, tie := cost/float64(waiters), -tieWidth
 	if winsTies {
 		tie = -tie
 	}
