@@ -1,7 +1,10 @@
 package llmproxy
 
 import (
+	"bytes"
 	"context"
+	"io"
+	"net/http"
 	"sync"
 	"time"
 )
@@ -24,6 +27,48 @@ type bodyBudget struct {
 func newBodyBudget(bytes int64) *bodyBudget {
 	return &bodyBudget{free: bytes, held: make(map[string]int64), freed: make(chan struct{})}
 }
+
+// admit waits until the body of r fits, and reports whether it does. The caller must then call release.
+// A body of unknown length counts as the largest while it is read, and replaces r.Body.
+func (b *bodyBudget) admit(r *http.Request, customer string) (release func(), fits bool) {
+	size := r.ContentLength
+	if size < 0 {
+		size = readAhead(r, smallBody)
+	}
+	if size <= smallBody || size > largestBody {
+		return func() {}, true
+	}
+	if r.ContentLength < 0 {
+		size = largestBody
+	}
+	if !b.acquire(r.Context(), customer, size) {
+		return nil, false
+	}
+	if r.ContentLength < 0 {
+		size = min(readAhead(r, largestBody), largestBody)
+		b.release(customer, largestBody-size)
+	}
+	return func() { b.release(customer, size) }, true
+}
+
+// readAhead returns the length of a body, or limit+1 if it is longer. The body can still be read whole.
+func readAhead(r *http.Request, limit int64) int64 {
+	head, err := io.ReadAll(io.LimitReader(r.Body, limit+1))
+	var rest io.Reader = r.Body
+	if err != nil {
+		rest = failedReader{err}
+	}
+	r.Body = struct {
+		io.Reader
+		io.Closer
+	}{io.MultiReader(bytes.NewReader(head), rest), r.Body}
+	return int64(len(head))
+}
+
+// A failedReader repeats the error of a body, which might otherwise seem to have ended.
+type failedReader struct{ err error }
+
+func (f failedReader) Read([]byte) (int, error) { return 0, f.err }
 
 // acquire waits until a body fits, and reports whether it does. The caller must then release it.
 func (b *bodyBudget) acquire(ctx context.Context, customer string, size int64) bool {

@@ -273,12 +273,11 @@ func (p *Proxy) serve(w *responseWriter, r *http.Request, t *target, path string
 	if r.ContentLength != 0 { // the server clears the deadline at the end of the body
 		_ = w.control.SetReadDeadline(time.Now().Add(uploadTimeout))
 	}
-	if size := r.ContentLength; size > smallBody && size <= largestBody {
-		if !p.bodies.acquire(r.Context(), ex.ids.Owner, size) {
-			return &refusal{http.StatusServiceUnavailable, refused, "Too many large requests are in flight. Try again."}
-		}
-		defer p.bodies.release(ex.ids.Owner, size)
+	release, fits := p.bodies.admit(r, ex.ids.Owner)
+	if !fits {
+		return &refusal{http.StatusServiceUnavailable, refused, "Too many large requests are in flight. Try again."}
 	}
+	defer release()
 	ctx := context.WithValue(r.Context(), exchangeKey{}, ex)
 	if p.cfg.ContinueTrace != nil {
 		ctx = p.cfg.ContinueTrace(ctx, r.Header)
