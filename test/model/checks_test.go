@@ -102,7 +102,7 @@ func (r *runner) checked(label int, req Request, got policy.Decision, err error)
 	r.allowUnremembered("check", &req, &got)
 	r.noteVerdict(got)
 	want := r.model.Check(req)
-	if r.seq.Config.Policies[0].After {
+	if r.seq.Config.Policies[0].After && want.Allowed {
 		want = anyLimit(want)
 	}
 	r.compare(got, err, want)

@@ -193,6 +193,7 @@ func (m *Model) Check(r Request) Answer {
 	}
 	mustFit := slices.DeleteFunc(slices.Clone(demands), func(d demand) bool { return d.after })
 	if a := m.admit(valid, mustFit, true); !a.Allowed {
+		m.chargePastUsage(parts, demands)
 		return a
 	}
 	for _, d := range demands {
@@ -204,6 +205,23 @@ func (m *Model) Check(r Request) Answer {
 		m.book(m.config, r, 1, false)
 	}
 	return Answer{Allowed: true, Limits: demands}
+}
+
+// chargePastUsage charges and bills the tokens that a denied check has reported to policies with After.
+// They have been used, whatever another policy says.
+func (m *Model) chargePastUsage(parts []Request, demands []demand) {
+	for _, d := range demands {
+		if d.after {
+			m.charge(d.id, d.cost)
+		}
+	}
+	for _, part := range parts {
+		if p := m.config.find(part.Policy); p.After {
+			p.With = ""
+			part.Requests = 0
+			m.book(Config{Policies: []Policy{p}, Prices: m.config.Prices}, part, 1, false)
+		}
+	}
 }
 
 // Refund undoes a check that was admitted some time ago, on the bill of that time, and in the limits that

@@ -55,6 +55,14 @@ func slidingTokens(rate string) Limit {
 	return Limit{Name: "a", Unit: Tokens, Rate: rate, Sliding: true}
 }
 
+func TestPastUsageCountsBesideADenial(t *testing.T) {
+	c := with(withOrg(userPolicy(tokenQuota("a", 100)), requestQuota("b", 1)), func(p *Policy) { p.Billed = true })
+	c.Policies[0].After = true
+	for _, target := range []target{onNode, onCluster, onMemory} {
+		replay(t, on(target, c, tokens(30), tokens(30), tokens(30)))
+	}
+}
+
 func TestLargeDebtOfASlidingWindow(t *testing.T) {
 	everywhere(t, userPolicy(slidingTokens("10/min")),
 		reserveTen, settle{Of: 1, Tokens: 1e6}, tokens(1), pass{7 * time.Second}, tokens(1), pass{time.Minute}, tokens(1))
