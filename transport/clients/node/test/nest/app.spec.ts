@@ -53,7 +53,7 @@ it("warns if two controllers of one name share a default name", async () => {
   const warn = jest.spyOn(console, "warn").mockImplementation(() => {});
   const guard = limit(new FakeDrossel(), { rate: "5/min" });
   const incoming = { method: "GET", hostname: "a", originalUrl: "/", ip: "192.0.2.1", headers: {} };
-  const [v1, v2] = [class Users {}, class Users {}];
+  const [v1, v2] = [class Users { version = 1; }, class Users { version = 2; }];
   for (const [controller, warnings] of [[v1, 0], [v1, 0], [v2, 1], [v2, 1]] as const) {
     await guard.canActivate(new ExecutionContextHost([incoming, { headersSent: true }], controller, function list() {}));
     expect(warn).toHaveBeenCalledTimes(warnings);
