@@ -2,6 +2,7 @@ package webhook_test
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -137,6 +138,37 @@ func TestRejectedEventDoesNotBlockOthers(t *testing.T) {
 			t.Errorf("refused.jsonl has %q", refused)
 		}
 	})
+}
+
+// Status 0 stands for an answer that comes too late.
+func TestFailingEventsDoNotBlockOthers(t *testing.T) {
+	for _, status := range []int{0, 302, 401, 402, 404, 429, 502, 503} {
+		synctest.Test(t, func(t *testing.T) {
+			var isRepaired atomic.Bool
+			to := &receiver.Webhook{Reject: func(w http.ResponseWriter, e webhook.Event) bool {
+				if !strings.HasPrefix(e.ID, "bad") || isRepaired.Load() {
+					return false
+				}
+				if status == 0 {
+					time.Sleep(20 * time.Second)
+				}
+				w.WriteHeader(cmp.Or(status, http.StatusGatewayTimeout))
+				return true
+			}}
+			s := open(t, to.Config(t.TempDir()))
+			send(t, s, "bad1", "bad2", "bad3", "bad4", "a")
+			for i := range 20 {
+				send(t, s, fmt.Sprint(i))
+				time.Sleep(time.Minute)
+			}
+			got := len(to.Events())
+			isRepaired.Store(true)
+			time.Sleep(5 * time.Minute)
+			if stats := s.Stats(); got != 21 || len(to.Events()) != 25 || stats.Refused != 0 {
+				t.Errorf("status %d: %d events arrived, and %d after the repair; %+v", status, got, len(to.Events()), stats)
+			}
+		})
+	}
 }
 
 func TestSlowReceiverGetsEachEventOnce(t *testing.T) {

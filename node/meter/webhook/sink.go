@@ -26,7 +26,7 @@ const (
 	gonePause = time.Hour
 )
 
-// sink is the meter.Sink that posts each event in a request of its own, in order.
+// sink is the meter.Sink that posts each event in a request of its own.
 type sink struct {
 	url    string
 	client http.Client
@@ -38,15 +38,21 @@ var errSlow = errors.New("the receiver is slow")
 
 func (s *sink) Send(ctx context.Context, events []meter.Event) ([]meter.Refusal, error) {
 	deadline, limited := ctx.Deadline()
+	hasFailed := false
 	return s.state.Send(s, events, maxFailures, func(r *triage.Round, events []meter.Event) {
 		for _, e := range events {
+			isLate := limited && time.Until(deadline) < requestTimeout // a cancelled request would be sent twice
 			switch {
 			case r.Stopped():
 				return
-			case limited && time.Until(deadline) < requestTimeout: // a cancelled request would be sent twice
+			case isLate && hasFailed: // the time may have gone to an event that always times out
+				return
+			case isLate:
 				r.Record(e, triage.Answer{Kind: triage.Unavailable, Err: errSlow})
 			default:
-				r.Record(e, s.post(ctx, e))
+				a := s.post(ctx, e)
+				hasFailed = hasFailed || a.Err != nil
+				r.Record(e, a)
 			}
 		}
 	})
@@ -79,12 +85,13 @@ func (s *sink) post(ctx context.Context, e meter.Event) triage.Answer {
 	case res.StatusCode == http.StatusGone:
 		a.RetryAfter = gonePause
 	case a.RetryAfter == 0:
-		a.Kind = triage.KindOf(res.StatusCode)
+		// A receiver acts on each event, for example by charging a card, so any error may concern only this one.
+		a.Kind = cmp.Or(triage.KindOf(res.StatusCode), triage.Postponed)
 	}
 	return a
 }
 
 // noResponse returns the answer for a *url.Error. It leaves out the URL, which may contain a secret.
 func noResponse(err error) triage.Answer {
-	return triage.Answer{Kind: triage.Unavailable, Err: cmp.Or(errors.Unwrap(err), err)}
+	return triage.Answer{Kind: triage.Postponed, Err: cmp.Or(errors.Unwrap(err), err)}
 }

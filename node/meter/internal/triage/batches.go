@@ -40,7 +40,7 @@ func (s *State) Batches(sink meter.Sink, events []meter.Event, post Post) ([]met
 			case rest.Kind == Accepted:
 				s.batchSize = min(s.batchSize+s.batchSize/4+1, meter.MaxSend)
 			case n > 1:
-				if rest.Kind == Invalid || rest.Kind == Failed {
+				if rest.Kind == Invalid || rest.Kind == Failed || rest.Kind == Postponed {
 					s.batchSize = n / 2
 				}
 				r.failBatch(*rest)

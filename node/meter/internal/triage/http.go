@@ -14,6 +14,9 @@ func KindOf(status int) Kind {
 	case http.StatusInternalServerError, http.StatusConflict, http.StatusForbidden:
 		// a firewall may block some content
 		return Failed
+	case http.StatusPaymentRequired, http.StatusNotFound, http.StatusRequestTimeout, http.StatusBadGateway,
+		http.StatusGatewayTimeout:
+		return Postponed
 	}
 	return Unavailable
 }

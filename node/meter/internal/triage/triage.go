@@ -20,6 +20,7 @@ const (
 	Invalid                 // the content is rejected, or too large
 	Failed                  // an error that the content may have caused, such as status 500
 	Busy                    // these events must wait, but others may be accepted
+	Postponed               // as Failed, but it may pass for any length of time, so it never refuses an event
 )
 
 // Answer is a receiver's answer about one or more events.
@@ -143,7 +144,7 @@ func (r *Round) Record(e meter.Event, a Answer) {
 	if !known {
 		sus.accepted = r.acceptedAtStart
 	}
-	if s.accepted > sus.accepted {
+	if s.accepted > sus.accepted && a.Kind != Postponed {
 		sus.strikes++
 	}
 	sus.tries, sus.accepted = sus.tries+1, s.accepted
@@ -157,7 +158,7 @@ func (r *Round) Record(e meter.Event, a Answer) {
 		if known || len(s.suspects) < maxSuspects {
 			s.suspects[e.ID] = sus
 		}
-		r.fail(a, sus.tries > 1 || a.Kind == Failed) // every event gets one try, however many are invalid
+		r.fail(a, sus.tries > 1 || a.Kind != Invalid) // every event gets one try, however many are invalid
 		return
 	}
 	delete(s.suspects, e.ID)
@@ -177,7 +178,7 @@ func (r *Round) fail(a Answer, counted bool) {
 	case a.Kind == Unavailable || a.Kind == Busy:
 		p.Blame, p.Err = meter.BlameReceiver, a.Err
 	case p.Blame == meter.BlameReceiver:
-	case a.Kind == Failed:
+	case a.Kind == Failed || a.Kind == Postponed:
 		p.Blame, p.Err = meter.BlameEither, a.Err
 	default:
 		p.Err = a.Err

@@ -2,6 +2,7 @@ package triage
 
 import (
 	"errors"
+	"slices"
 	"strconv"
 	"testing"
 
@@ -25,5 +26,34 @@ func TestEventBeyondMaxSuspectsIsRetried(t *testing.T) {
 	}
 	if refused, err := send(Answer{Kind: Accepted}); err != nil || len(refused) > 0 {
 		t.Errorf("after the receiver has recovered: %v, %v", refused, err)
+	}
+}
+
+// The receiver times out on large batches, and does not know the subject of one event.
+func TestPostponedBatchesShrink(t *testing.T) {
+	var s State
+	var events []meter.Event
+	for i := range meter.MaxSend {
+		events = append(events, meter.Event{ID: strconv.Itoa(i)})
+	}
+	accepted := 0
+	post := func(batch []meter.Event) (map[int]Answer, *Answer) {
+		switch {
+		case len(batch) > 10:
+			return nil, &Answer{Kind: KindOf(504), Err: errors.New("status 504")}
+		case slices.ContainsFunc(batch, func(e meter.Event) bool { return e.ID == "7" }):
+			return nil, &Answer{Kind: KindOf(404), Err: errors.New("status 404")}
+		}
+		accepted += len(batch)
+		return nil, &Answer{Kind: Accepted}
+	}
+	for range 3 * maxStrikes {
+		_, err := s.Batches(nil, events, post)
+		if p, ok := errors.AsType[*meter.PartialError](err); !ok || len(p.Refused) > 0 {
+			t.Fatalf("got %#v, want one event to wait", err)
+		}
+	}
+	if accepted != len(events)-1 {
+		t.Errorf("%d of %d events were accepted, want all but one", accepted, len(events))
 	}
 }
