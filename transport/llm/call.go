@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/http/httptrace"
 	"sync"
 	"time"
 
@@ -51,15 +52,17 @@ type call struct {
 	filter       *usageFilter // nil if the caller gets the whole response
 	status       int          // 0 until the response starts
 	isSent       bool         // the API has the request, or is about to get it
+	hasConnected bool         // net/http has had a connection for it
 	bytes        int64        // size of the response so far
-	isExtending  bool         // an Extend is pending
-	disconnected bool         // the caller has disconnected
-	abandoned    bool         // the caller disconnected before the response started
-	aborted      bool         // this package cancelled the upstream request
-	stopped      bool         // it was cancelled to free its slot, because the caller disconnected
-	finished     bool         // finish has been called
-	timer        *time.Timer  // ends draining
-	isDraining   bool         // the call counts against Options.ReadOn
+	padding      padding
+	isExtending  bool        // an Extend is pending
+	disconnected bool        // the caller has disconnected
+	abandoned    bool        // the caller disconnected before the response started
+	aborted      bool        // this package cancelled the upstream request
+	stopped      bool        // it was cancelled to free its slot, because the caller disconnected
+	finished     bool        // finish has been called
+	timer        *time.Timer // ends draining
+	isDraining   bool        // the call counts against Options.ReadOn
 }
 
 // detached runs a Limiter request with a timeout, under a context that the caller cannot cancel.
@@ -90,12 +93,31 @@ func (c *call) markSent() {
 	c.isSent = true
 }
 
+// traced returns a context under which net/http reports its connections. A call that is cancelled while it
+// waits for its first one has not reached the API, and is free.
+func (c *call) traced(ctx context.Context) context.Context {
+	return httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn: func(string) {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.isSent = c.hasConnected
+		},
+		GotConn: func(httptrace.GotConnInfo) {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.hasConnected = true
+			c.isSent = true
+		},
+	})
+}
+
 // feed parses a chunk of the response, and returns the bytes to forward to the caller. The result
 // is valid until the next call.
 func (c *call) feed(p []byte) []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.bytes += int64(len(p))
+	c.padding.feed(p)
 	if c.filter != nil {
 		p = c.filter.feed(&c.reader, p)
 	} else {

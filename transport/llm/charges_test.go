@@ -4,10 +4,15 @@ import (
 	"bytes"
 	"compress/gzip"
 	"compress/zlib"
+	"context"
 	"io"
+	"net"
 	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/andybalholm/brotli"
 	"github.com/klauspost/compress/zstd"
@@ -86,4 +91,42 @@ func TestUsageOfOnlyOneAnswerIsEstimated(t *testing.T) {
 			t.Errorf("charged %v, estimated: %v; want %d and %d", call.Used, call.Estimated, c.input, c.output)
 		}
 	}
+}
+
+func TestAnswerWithoutContentIsFree(t *testing.T) {
+	for answer, isCharged := range map[string]bool{
+		"\n \r\n": false, ": keep-alive\n\n: again": false,
+		`data: {"choices":[{"delta":{},"finish_reason":"error"}]}` + "\n\ndata: [DONE]\n\n": false,
+		": keep-alive\n\n" + `data: {"choices":[{"delta":{"content":"a"}}]}` + "\n\n":       true,
+		"\n\n{}": true,
+	} {
+		g := &llm.Gateway{Limiter: newLedger(10_000, 5)}
+		if _, call := exchange(t, g, post(chat, thousandTokens), replies(answer)); call.Used[llm.InputTokens] > 0 != isCharged {
+			t.Errorf("%q: charged %v", answer, call.Used)
+		}
+	}
+}
+
+func TestCallThatNeverConnectedIsFree(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, leave := context.WithCancel(t.Context())
+		defer leave()
+		unreachable := make(chan struct{})
+		defer close(unreachable)
+		proxy := &httputil.ReverseProxy{
+			Rewrite: func(r *httputil.ProxyRequest) { r.Out.URL.Scheme, r.Out.URL.Host = "http", "provider.test" },
+			Transport: &http.Transport{DialContext: func(context.Context, string, string) (net.Conn, error) {
+				leave()
+				<-unreachable
+				return nil, net.ErrClosed
+			}},
+			ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) },
+		}
+		done := make(chan llm.Call, 1)
+		g := &llm.Gateway{Limiter: newLedger(10_000, 5), Options: llm.Options{ReadOn: -1, Done: func(c llm.Call) { done <- c }}}
+		g.Handler(proxy).ServeHTTP(httptest.NewRecorder(), post(chat, thousandTokens).WithContext(ctx))
+		if c := <-done; c.Used[llm.InputTokens]+c.Used[llm.OutputTokens] != 0 {
+			t.Errorf("charged %v", c.Used)
+		}
+	})
 }

@@ -83,7 +83,7 @@ func (g *Gateway) mark(ctx context.Context) context.Context {
 func (c *call) serve(g *Gateway, next http.Handler, w http.ResponseWriter) {
 	defer c.cancel()
 	defer context.AfterFunc(c.request.Context(), c.disconnect)()
-	c.markSent() // the handler does not reveal when it sends the request
+	c.markSent() // the handler may not reveal when it sends the request
 	complete := false
 	defer func() { c.finish(!complete) }()
 
@@ -101,7 +101,7 @@ func (c *call) serve(g *Gateway, next http.Handler, w http.ResponseWriter) {
 
 // handlerRequest returns the request to pass to the handler.
 func (c *call) handlerRequest(g *Gateway, withUsage bool) *http.Request {
-	r := c.request.WithContext(g.mark(c.ctx))
+	r := c.request.WithContext(c.traced(g.mark(c.ctx)))
 	c.prepare(r, withUsage)
 	return r
 }

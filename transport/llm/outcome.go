@@ -32,13 +32,14 @@ func (c *call) outcomeLocked(broken bool) outcome {
 	u, resp := c.reader.Usage(), &c.reader.state
 	broken = broken && !u.Ended
 	hasBegun := u.textBytes > 0 || u.Output > resp.initialOutput || resp.tools.hasRun()
+	isEmpty := c.bytes == 0 || !c.padding.hasEnded && !c.parsed.transcribes() // silence has a blank transcript
 	switch {
 	case isTransient(c.status), c.status == 0 && !(c.aborted && c.isSent):
 		// A retryable error, or no response. Only a request that was cancelled here after it was sent
 		// may have used tokens without a response.
 		return outcome{used: c.amounts(Usage{}), noEffect: true}
 	case c.parsed.tokenless, c.status >= http.StatusMultipleChoices,
-		!c.aborted && !hasBegun && (u.Failed || c.bytes == 0 || broken && resp.isStream):
+		!c.aborted && !hasBegun && (u.Failed || isEmpty || broken && resp.isStream):
 		// The call counts as a request, but used no tokens: it needs none, was rejected, or ended
 		// before the first token.
 		return outcome{used: c.amounts(Usage{})}

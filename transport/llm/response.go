@@ -417,6 +417,7 @@ func (s *responseState) onString(path, value []byte) {
 		s.hasFinishReason = true
 	case "choices.finish_reason", "delta.stop_reason":
 		s.hasFinishReason = len(value) > 0
+		s.failed = s.failed || string(value) == "error" // OpenRouter
 	}
 }
 

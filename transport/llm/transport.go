@@ -5,7 +5,6 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"net/http/httptrace"
 	"strconv"
 )
 
@@ -156,8 +155,7 @@ func (c *call) upstreamRequest(withUsage bool) *http.Request {
 		TransferEncoding: r.TransferEncoding, Close: r.Close, Host: r.Host, Trailer: r.Trailer,
 	}
 	c.prepare(out, withUsage)
-	trace := &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { c.markSent() }}
-	return out.WithContext(httptrace.WithClientTrace(c.ctx, trace))
+	return out.WithContext(c.traced(c.ctx))
 }
 
 // setBody gives r a body that can be replayed.
