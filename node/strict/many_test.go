@@ -340,6 +340,14 @@ func TestReplicas(t *testing.T) {
 	if left := answered(t, c, 1, redis.Look, 0).Decision.Remaining; left != 5 {
 		t.Errorf("%d are left, want 5: each was done, and counts once", left)
 	}
+	within(t, "a denial without replicas", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+		defer cancel()
+		a := asked(1, redis.Take, 6)
+		a.Replicas = 2
+		r, err := c.Ask(ctx, a)
+		return err == nil && !r.Decision.Allowed
+	})
 }
 
 // TestTLS: a server over TLS is asked if its certificate is by an authority that is known, and else not.

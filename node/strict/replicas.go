@@ -70,10 +70,17 @@ func (e *endpoint) evalAndWait(
 		e.log.Warn("too few redis replicas acknowledge writes: limits with wait_replicas use their fallbacks; "+
 			"start the replicas, or lower wait_replicas", "policy", a.Policy, "wait_replicas", a.Replicas)
 	}
-	if !enough {
+	if !enough && !isDenial(a, reply) {
 		return nil, fmt.Errorf("%w: %d of %d", errReplicas, acks, a.Replicas)
 	}
 	return reply, nil
+}
+
+// isDenial reports whether the master has denied a request. That needs no replica, and the fallback would
+// admit beyond the limit.
+func isDenial(a *redis.Ask, reply []int64) bool {
+	r, err := a.Read(reply)
+	return err == nil && a.Do != redis.Debit && !r.Gone && !r.Aliased && !r.Decision.Allowed
 }
 
 // waitMargin is how long before the caller's deadline WAIT gives up.
