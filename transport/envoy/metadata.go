@@ -4,6 +4,7 @@ import (
 	"google.golang.org/protobuf/types/known/structpb"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/internal/headertext"
 )
 
 // dynamicMetadata describes the decisions for later filters and the access log. It contains no
@@ -44,14 +45,15 @@ func dynamicMetadata(domain string, checks checkSet, ds []policy.Decision) *stru
 	return &m.all
 }
 
-// addOwner adds "user", "tenant" and "tier" of a verified API key to the metadata. owner may be nil.
+// addOwner adds "user", "tenant" and "tier" of a verified API key to the metadata, from which Envoy copies
+// them to headers. owner may be nil.
 func addOwner(metadata *structpb.Struct, owner *policy.APIKey) {
 	if owner == nil {
 		return
 	}
 	for _, field := range [...][2]string{{"user", owner.User}, {"tenant", owner.Tenant}, {"tier", owner.Tier}} {
 		if field[1] != "" {
-			metadata.Fields[field[0]] = new(stringValue).set(field[1])
+			metadata.Fields[field[0]] = new(stringValue).set(headertext.Name(field[1]))
 		}
 	}
 }

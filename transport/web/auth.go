@@ -14,6 +14,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/door"
 	"github.com/drossel-dev/drossel/transport/headers"
+	"github.com/drossel-dev/drossel/transport/internal/headertext"
 	"github.com/drossel-dev/drossel/transport/internal/sleep"
 	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
@@ -75,9 +76,9 @@ const refusedHeader = "X-Drossel-Refused"
 // setIdentity sets the headers that name the owner of the request's API key. They are sent even if they
 // are empty, so that a gateway that copies them overwrites what its client has sent.
 func setIdentity(h http.Header, owner *policy.APIKey) {
-	h.Set("X-Drossel-User", owner.User)
-	h.Set("X-Drossel-Tenant", owner.Tenant)
-	h.Set("X-Drossel-Tier", owner.Tier)
+	h.Set("X-Drossel-User", headertext.Name(owner.User))
+	h.Set("X-Drossel-Tenant", headertext.Name(owner.Tenant))
+	h.Set("X-Drossel-Tier", headertext.Name(owner.Tier))
 }
 
 // isAccessError reports whether err rejects the gateway itself, as opposed to the request that it

@@ -1,0 +1,2 @@
+// Package headertext encodes text for HTTP header values.
+package headertext
