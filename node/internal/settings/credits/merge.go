@@ -12,11 +12,11 @@ func Unite(override, earlier, later string) string {
 	return unite(Load(first), Load(second)).Join(override, Long)
 }
 
-// Complete returns later with the payments that only earlier has. Both must have one origin. If they share
-// no payment, later is returned unchanged: it may have forgotten or erased them all.
+// Complete returns later with the payments that only earlier has. Both must have one origin. If later has
+// forgotten payments and shares none, it is returned unchanged: those of earlier may be the forgotten ones.
 func Complete(later, earlier string) string {
-	amounts := Load(later).amounts()
-	if !slices.ContainsFunc(Load(earlier).receipts, amounts.has) {
+	a := Load(later)
+	if a.forgotten() != 0 && !slices.ContainsFunc(Load(earlier).receipts, a.amounts().has) {
 		return later
 	}
 	override, _ := Cut(later)

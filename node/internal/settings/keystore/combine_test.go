@@ -39,6 +39,14 @@ func keyText(user, tier string) string {
 	return APIKeyEntry(someID, &policy.APIKey{User: user, Tier: tier}).Text
 }
 
+// withoutOrder describes an entry without the order of its payments, which only decides what is forgotten first.
+func withoutOrder(e table.Entry) string {
+	text := lineage.Text(e.Text)
+	override, _ := credits.Cut(text)
+	ids, _ := credits.Load(text).Remembered()
+	return fmt.Sprint(override, credits.Sum(text, 1), ids)
+}
+
 // Up to three clusters change one setting, and any of their versions meet in any order.
 func TestMergeIgnoresOrderAndRepetition(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
@@ -46,6 +54,10 @@ func TestMergeIgnoresOrderAndRepetition(t *testing.T) {
 		var latest [3]table.Entry
 		var all []table.Entry
 		payments := int64(0)
+		if kind == "credits" && rapid.Bool().Draw(t, "from one backup") {
+			backup := created(500, "tier: pro")
+			latest = [3]table.Entry{backup, backup, backup}
+		}
 		for i := range uint64(rapid.IntRange(1, 9).Draw(t, "writes")) {
 			side, n := rapid.IntRange(0, 2).Draw(t, "side"), rapid.IntRange(0, 5).Draw(t, "value")
 			tier, text := []string{"", "a", "b"}[n%3], ""
@@ -73,10 +85,14 @@ func TestMergeIgnoresOrderAndRepetition(t *testing.T) {
 			pending = pending[1:]
 		}
 		got := pending[0]
-		if lineage.Text(got.Text) != lineage.Text(want.Text) {
+		if withoutOrder(got) != withoutOrder(want) {
 			t.Fatalf("got %q, want %q", got.Text, want.Text)
 		}
 		next := written(got, 20_000, "")
+		if kind == "credits" { // a removal keeps the top-ups
+			_, account := credits.Cut(got.Text)
+			next = written(got, 20_000, account)
+		}
 		for _, e := range all {
 			if Merge(got, e) != got || Merge(e, next) != next {
 				t.Fatalf("merging %+v again changes the result, or a later write", e)
@@ -119,6 +135,58 @@ func TestMergeRules(t *testing.T) {
 		if got := lineage.Text(Merge(c.later, c.earlier).Text); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+// Two copies of one backup are changed. The second change is the later one.
+func TestCopiesOfOneBackupKeepAllPayments(t *testing.T) {
+	paid := func(first, end int) string {
+		var a credits.Account
+		for i := first; i < end; i++ {
+			_, _ = a.Add(1, fmt.Sprint(i), 1)
+		}
+		return a.Join("", credits.Long)
+	}
+	backup := created(10, "tier: pro")
+	name := table.NameMark + "a key that ends like an account" + paid(0, 1)
+	for what, c := range map[string]struct {
+		first, second string
+		want          int64
+	}{
+		"a shared payment":              {paid(0, 2), paid(1, 3), 3},
+		"no shared payment":             {paid(0, 2), paid(2, 3), 3},
+		"the second has no payment":     {paid(0, 2), "tier: max", 2},
+		"the second was removed":        {paid(0, 2), "", 2},
+		"the first has forgotten some":  {paid(0, 1500), paid(1500, 1501), 1501},
+		"the second has forgotten them": {paid(0, 2), paid(0, 1500), 1500},
+		"a name has no payments":        {name, "", 0},
+	} {
+		first, second := written(backup, 20, c.first), written(backup, 30, c.second)
+		merged := Merge(first, second)
+		override, _ := credits.Cut(lineage.Text(merged.Text))
+		wantOverride, _ := credits.Cut(c.second)
+		if sum := credits.Sum(merged.Text, 1); sum != c.want || override != wantOverride {
+			t.Errorf("%s: got %q and %d payments, want %q and %d", what, override, sum, wantOverride, c.want)
+		}
+		if Merge(merged, first) != merged || Merge(merged, second) != merged {
+			t.Errorf("%s: merging again changes the result", what)
+		}
+	}
+}
+
+func TestMovedTopUpsDoNotReturn(t *testing.T) {
+	n := newCluster(t, "n1")[0]
+	n.cfg.Merges = func() bool { return true }
+	former := created(10, withPayment("", 0))
+	n.Put(partition(former.ID), []table.Entry{former}, false)
+	n.Save()
+	move := Move{From: former.ID, To: bucket.ID{Hi: 2}, Key: policy.ListedKey{Policy: "p"}}
+	if err := n.Move(t.Context(), []Move{move}); err != nil {
+		t.Fatal(err)
+	}
+	left, moved := Merge(former, n.disk[move.From]), n.disk[move.To]
+	if lineage.Text(left.Text) != "" || credits.Sum(moved.Text, 1) != 1 {
+		t.Errorf("%q is left, and %q has moved", left.Text, moved.Text)
 	}
 }
 

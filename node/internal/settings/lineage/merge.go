@@ -3,6 +3,7 @@ package lineage
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/table"
@@ -87,7 +88,9 @@ func unite(a, b record) record {
 			continue
 		}
 		// Copies of one backup have one origin, but each may have received payments.
-		later[j].text = credits.Complete(later[j].text, v.text)
+		if !strings.HasPrefix(v.text, table.NameMark) { // a name may end like an account
+			later[j].text = credits.Complete(later[j].text, v.text)
+		}
 	}
 	return united
 }
