@@ -88,6 +88,9 @@ func (s *Store) repairJournals() error {
 				return err
 			}
 		default:
+			if _, err := s.noteLostUsage(); err != nil { // first, because the next start finds no damage
+				return err
+			}
 			if err := s.salvageJournal(name, corrupt.reason); err != nil {
 				return err
 			}

@@ -253,7 +253,7 @@ func TestDamage(t *testing.T) {
 	}{
 		{"nothing is wrong", journal, database, 3, 1, nil},
 		{"a byte in the middle", with(journal, 35, 0xff), database, 2, 1, []string{"moved aside", "wrong checksum", "batches_kept=2"}},
-		{"a byte of a length", with(journal, 19, 0xff), database, 0, 1, []string{"moved aside", "impossible length"}},
+		{"a byte of a length", with(journal, 19, 0xff), database, 2, 1, []string{"moved aside", "impossible length"}},
 		{"a length beyond the end", with(journal, 17, 0x40), database, 3, 1, []string{"moved aside", "wrong length"}},
 		{"foreign", []byte("#!/bin/sh\necho hello, this is no journal\n"), []byte(strings.Repeat("hello, this is no database\n", 1000)), 0, 0,
 			[]string{"not a Drossel journal", "not a Drossel database"}},

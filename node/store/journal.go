@@ -34,6 +34,8 @@ const (
 	batchHeaderBytes   = 8
 	// maxBatchBytes bounds the size of a batch. A larger length indicates damage.
 	maxBatchBytes = 64 << 20
+	// cheapChecksumBytes is the length above which a search for intact batches first looks at their date.
+	cheapChecksumBytes = 64 << 10
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -46,9 +48,9 @@ type corruptError struct {
 
 func (e *corruptError) Error() string { return e.reason }
 
-// readJournal calls fn for each intact batch of a journal. It returns the offset up to which it
-// could parse the file, and the file's size. The error is a *corruptError, an I/O error, or an
-// error from fn.
+// readJournal calls fn for each intact batch of a journal, also for those that follow damage. It
+// returns the offset up to which it could parse the file, and the file's size. The error is a
+// *corruptError, an I/O error, or an error from fn.
 func readJournal(name string, fn func(node.Batch) error) (validBytes, size int64, err error) {
 	f, err := os.Open(name)
 	if err != nil {
@@ -60,69 +62,137 @@ func readJournal(name string, fn func(node.Batch) error) (validBytes, size int64
 		return 0, 0, err
 	}
 	size = info.Size()
-	r := bufio.NewReaderSize(f, 1<<20)
+	r := &journalReader{file: f, size: size, buffered: bufio.NewReaderSize(f, 64<<10)}
+	var damaged error // takes precedence over a torn end
 	head := make([]byte, journalHeaderBytes)
-	switch n, err := io.ReadFull(r, head); {
+	switch n, err := io.ReadFull(r.buffered, head); {
+	case err != nil && int64(n) < size:
+		return 0, size, err
 	case err != nil && strings.HasPrefix(journalMagic, string(head[:min(n, len(journalMagic))])):
 		return 0, size, &corruptError{"it ends within its header", true}
-	case err != nil || string(head[:len(journalMagic)]) != journalMagic:
+	case err != nil:
 		return 0, size, &corruptError{"it is not a Drossel journal", false}
+	case string(head[:len(journalMagic)]) != journalMagic:
+		damaged = &corruptError{"it is not a Drossel journal, or its header is damaged", false}
 	case head[len(journalMagic)] != journalVersion:
 		return 0, size, &corruptError{fmt.Sprintf("it has version %d, and this program reads %d: "+
 			"use the release that wrote it", head[len(journalMagic)], journalVersion), false}
 	}
-	validBytes = int64(journalHeaderBytes)
-	var body []byte
-	var corrupt error // damage in the middle of the file, which takes precedence over a torn end
-	for validBytes < size {
-		var h [batchHeaderBytes]byte
-		if size-validBytes < batchHeaderBytes {
-			return validBytes, size, cmp.Or(corrupt, error(&corruptError{"it ends within a batch", true}))
-		}
-		if _, err := io.ReadFull(r, h[:]); err != nil {
+	for validBytes = int64(journalHeaderBytes); validBytes < size; {
+		body, corrupt, err := r.readBody(validBytes)
+		if err != nil {
 			return validBytes, size, err
 		}
-		n := int64(binary.LittleEndian.Uint32(h[:]))
-		switch {
-		case n == 0: // the file was extended, but the data never reached the disk
-			return validBytes, size, cmp.Or(corrupt, error(&corruptError{"it ends in zeros", true}))
-		case n > maxBatchBytes:
-			return validBytes, size, &corruptError{
-				fmt.Sprintf("the batch at byte %d has an impossible length", validBytes), false,
+		if body == nil {
+			next, err := r.findBatch(validBytes + 1)
+			if err != nil || next == size {
+				return validBytes, size, cmp.Or(err, damaged, error(corrupt))
 			}
-		case n > size-validBytes-batchHeaderBytes:
-			if n = lengthByChecksum(f, validBytes+batchHeaderBytes, binary.LittleEndian.Uint32(h[4:])); n == 0 {
-				return validBytes, size, cmp.Or(corrupt, error(&corruptError{"it ends within a batch", true}))
+			if corrupt.torn { // a torn write is followed by nothing
+				corrupt = &corruptError{fmt.Sprintf("the bytes from %d to %d are unreadable", validBytes, next), false}
 			}
-			corrupt = &corruptError{fmt.Sprintf("the batch at byte %d has a wrong length", validBytes), false}
-		}
-		body = slices.Grow(body[:0], int(n))[:n]
-		if _, err := io.ReadFull(r, body); err != nil {
-			return validBytes, size, err
-		}
-		end := validBytes + batchHeaderBytes + n
-		if crc32.Checksum(body, castagnoli) != binary.LittleEndian.Uint32(h[4:]) {
-			if end == size { // the pages of the last write may have reached the disk in any order
-				return validBytes, size, cmp.Or(corrupt, error(&corruptError{"its last batch has a wrong checksum", true}))
-			}
-			corrupt = &corruptError{fmt.Sprintf("the batch at byte %d has a wrong checksum", validBytes), false}
-			validBytes = end
+			damaged = cmp.Or(damaged, error(corrupt))
+			validBytes = next
 			continue
+		}
+		if corrupt != nil {
+			damaged = cmp.Or(damaged, error(corrupt))
 		}
 		b, ok := decodeBatch(body)
 		if !ok {
-			corrupt = &corruptError{fmt.Sprintf("the batch at byte %d is malformed", validBytes), false}
+			damaged = cmp.Or(damaged, error(damagedBatch(validBytes, "is malformed")))
 		} else if err := fn(b); err != nil {
 			return validBytes, size, err
 		}
-		validBytes = end
+		validBytes += batchHeaderBytes + int64(len(body))
 	}
-	return validBytes, size, corrupt
+	return validBytes, size, damaged
+}
+
+func damagedBatch(offset int64, problem string) *corruptError {
+	return &corruptError{fmt.Sprintf("the batch at byte %d %s", offset, problem), false}
+}
+
+// A journalReader reads the batches of one file.
+type journalReader struct {
+	file     *os.File
+	size     int64
+	buffered *bufio.Reader // is at the start of the next batch
+	body     []byte
+}
+
+// readBody reads the next batch, which is at offset. body is nil unless its checksum is right, and is valid until
+// the next call. corrupt describes what is wrong, assuming that no intact batch follows.
+func (r *journalReader) readBody(offset int64) (body []byte, corrupt *corruptError, err error) {
+	var h [batchHeaderBytes]byte
+	left := r.size - offset - batchHeaderBytes
+	if left < 0 {
+		return nil, &corruptError{"it ends within a batch", true}, nil
+	}
+	if _, err := io.ReadFull(r.buffered, h[:]); err != nil {
+		return nil, nil, err
+	}
+	n := int64(binary.LittleEndian.Uint32(h[:]))
+	sum := binary.LittleEndian.Uint32(h[4:])
+	switch {
+	case n == 0: // the file was extended, but the data never reached the disk
+		return nil, &corruptError{"it ends in zeros", true}, nil
+	case n > maxBatchBytes:
+		return nil, damagedBatch(offset, "has an impossible length"), nil
+	case n > left:
+		if n = lengthByChecksum(r.file, offset+batchHeaderBytes, sum); n == 0 {
+			return nil, &corruptError{"it ends within a batch", true}, nil
+		}
+		corrupt = damagedBatch(offset, "has a wrong length")
+	}
+	r.body = slices.Grow(r.body[:0], int(n))[:n]
+	_, err = io.ReadFull(r.buffered, r.body)
+	switch {
+	case err != nil:
+		return nil, nil, err
+	case crc32.Checksum(r.body, castagnoli) == sum:
+		return r.body, corrupt, nil
+	case n == left: // the pages of the last write may have reached the disk in any order
+		return nil, &corruptError{"its last batch has a wrong checksum", true}, nil
+	}
+	return nil, damagedBatch(offset, "has a wrong checksum"), nil
+}
+
+// findBatch moves to the first intact batch at or after offset, and returns its offset. That is the size of the
+// file if there is none.
+func (r *journalReader) findBatch(offset int64) (int64, error) {
+	r.buffered.Reset(io.NewSectionReader(r.file, offset, r.size-offset))
+	for ; offset+batchHeaderBytes < r.size; offset++ {
+		head, err := r.buffered.Peek(int(min(batchHeaderBytes+2*binary.MaxVarintLen64, r.size-offset)))
+		if err != nil {
+			return 0, err
+		}
+		if isIntact, err := r.isBatch(offset, head); isIntact || err != nil {
+			return offset, err
+		}
+		_, _ = r.buffered.Discard(1) // Peek has buffered it
+	}
+	return r.size, nil
+}
+
+// isBatch reports whether an intact batch is at offset. head has its first bytes, up to the blob.
+func (r *journalReader) isBatch(offset int64, head []byte) (bool, error) {
+	n := int64(binary.LittleEndian.Uint32(head))
+	if n == 0 || n > min(maxBatchBytes, r.size-offset-batchHeaderBytes) {
+		return false, nil
+	}
+	b, ok := decodeBatch(head[batchHeaderBytes:min(int64(len(head)), batchHeaderBytes+n)])
+	// One offset in 64 of random data has a possible length. Computing all their checksums would take minutes.
+	if !ok || (n > cheapChecksumBytes && b.Wall.Year() < 2000) {
+		return false, nil
+	}
+	r.body = slices.Grow(r.body[:0], int(n))[:n]
+	_, err := r.file.ReadAt(r.body, offset+batchHeaderBytes)
+	return crc32.Checksum(r.body, castagnoli) == binary.LittleEndian.Uint32(head[4:]), err
 }
 
 // lengthByChecksum returns the length of the shortest data at offset whose checksum is want, or 0
-// if there is none. This distinguishes a damaged length field from a torn write, after which the
-// rest of the journal would be dropped.
+// if there is none. This distinguishes a damaged length field from a torn write.
 func lengthByChecksum(f *os.File, offset int64, want uint32) int64 {
 	r := bufio.NewReader(io.NewSectionReader(f, offset, maxBatchBytes))
 	var b [1]byte

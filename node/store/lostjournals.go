@@ -7,7 +7,7 @@ import (
 )
 
 // Top-ups without their usage would return all spent credits. So the database records that it has a journal, and
-// counts as damaged if it has top-ups, and no journal can be read.
+// counts as damaged if it has top-ups, and a journal is damaged or none can be read.
 
 var hasJournalKey = []byte("has-journal")
 
@@ -25,20 +25,25 @@ func (s *Store) noteLostJournals() error {
 	if err := s.getRecord(hasJournalKey, &hadJournal); err != nil || !hadJournal {
 		return err
 	}
+	if noted, err := s.noteLostUsage(); !noted || err != nil {
+		return err
+	}
+	return s.putRecord(hasJournalKey, false)
+}
+
+// noteLostUsage makes the database count as damaged, if it has top-ups.
+func (s *Store) noteLostUsage() (noted bool, err error) {
 	var sum Summary
-	err := s.db.View(func(tx *bbolt.Tx) error {
+	err = s.db.View(func(tx *bbolt.Tx) error {
 		return tx.Bucket(entriesBucket).ForEach(func(_, v []byte) error {
 			sum.countEntry(string(v[min(numberBytes, len(v)):]))
 			return nil
 		})
 	})
 	if err != nil || sum.Balances == 0 {
-		return err
+		return false, err
 	}
-	s.log.Error("the journals are missing or unreadable, so spent credits are fetched from the other nodes. "+
+	s.log.Error("journals are missing or damaged, so spent credits are fetched from the other nodes. "+
 		"If no node has them, restore a backup with drossel state import", "dir", s.dir)
-	if err := s.changeRoster(custody.MarkDamaged); err != nil {
-		return err
-	}
-	return s.putRecord(hasJournalKey, false)
+	return true, s.changeRoster(custody.MarkDamaged)
 }
