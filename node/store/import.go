@@ -23,6 +23,8 @@ import (
 // So several exports can be imported in any order.
 // The node's name and the members are not imported. If root imports, the files get the owner of dir.
 //
+// If Import is interrupted after it has begun to write, Open refuses dir until the same file is imported again.
+//
 // Groups and per-key overrides are only meaningful in a cluster with the same secret and the same
 // number of partitions. The error wraps ErrStore.
 func Import(r io.Reader, dir string, log *slog.Logger) (sum Summary, err error) {
@@ -61,6 +63,10 @@ func Import(r io.Reader, dir string, log *slog.Logger) (sum Summary, err error) 
 	err = s.importOrigin(&h)
 	if err == nil {
 		err = s.importVersion(&h)
+	}
+	unfinished := unfinishedImportFile(h.Exported)
+	if err == nil {
+		err = s.createMarker(unfinished)
 	}
 	stored := make(storedUsage)
 	if err == nil && h.Backup != nil { // an export may have outdated usage
@@ -111,6 +117,9 @@ func Import(r io.Reader, dir string, log *slog.Logger) (sum Summary, err error) 
 	}
 	if err == nil {
 		err = s.changeRoster(custody.MarkRestored)
+	}
+	if err == nil {
+		err = s.removeMarker(unfinished)
 	}
 	if err = errors.Join(err, s.Close()); err != nil {
 		return h.Summary, wrap(err)

@@ -59,11 +59,15 @@ const (
 // A server should check TokenLoss next. A nil log discards messages. The error wraps ErrStore.
 func Open(dir string, log *slog.Logger) (*Store, error) {
 	s, err := open(dir, log)
-	if err == nil {
-		s.disk.Dir = dir
-		s.disk.Timeout = hangTimeout
+	if err != nil {
+		return nil, err
 	}
-	return s, err
+	if err := checkImports(dir); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	s.disk.Dir = dir
+	s.disk.Timeout = hangTimeout
+	return s, nil
 }
 
 // open is Open for a command that waits for the disk as long as it takes.

@@ -106,3 +106,10 @@ func (s *Store) createMarker(name string) error {
 	}
 	return nil
 }
+
+func (s *Store) removeMarker(name string) error {
+	if err := os.Remove(filepath.Join(s.dir, name)); err != nil {
+		return fmt.Errorf("%w: %w", ErrStore, err)
+	}
+	return syncDir(s.dir)
+}

@@ -71,6 +71,9 @@ func Verify(dir string) (sum Summary, err error) {
 func openReadOnly(dir string) (s *Store, sum Summary, err error) {
 	s = &Store{dir: dir, path: filepath.Join(dir, fileName), log: slog.New(slog.DiscardHandler)}
 	wrap := func(err error) error { return fmt.Errorf("%w: %s: %w", ErrStore, dir, err) }
+	if err := checkImports(dir); err != nil {
+		return nil, sum, err
+	}
 	numbers, err := s.listJournals()
 	if err != nil {
 		return nil, sum, wrap(err)
