@@ -70,6 +70,7 @@ type mount struct {
 	*dataDir
 	killed   atomic.Bool
 	hung     atomic.Bool
+	failing  atomic.Bool // writes return errors
 	readTime *atomic.Int64
 }
 
@@ -80,8 +81,10 @@ func (m *mount) Entries(after bucket.ID, most int) ([]table.Entry, error) {
 	return m.dataDir.Entries(after, most)
 }
 
+func (m *mount) isWritable() bool { return !m.killed.Load() && !m.failing.Load() && !m.Hangs() }
+
 func (m *mount) unlessKilled(write func() error) error {
-	if m.killed.Load() || m.Hangs() {
+	if !m.isWritable() {
 		return errDiskFull
 	}
 	return write()
@@ -104,7 +107,7 @@ func (m *mount) KeepAllBatches(all iter.Seq[node.Batch]) error {
 }
 
 func (m *mount) KeepBatches(some []node.Batch) (rewrite bool, err error) {
-	if m.killed.Load() || m.Hangs() {
+	if !m.isWritable() {
 		return false, errDiskFull
 	}
 	return m.dataDir.KeepBatches(some)

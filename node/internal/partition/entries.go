@@ -30,6 +30,8 @@ type Settings interface {
 	Put(part int, entries []table.Entry, saved bool)
 	// Save writes the entries that have changed to disk, and reports whether all are there.
 	Save() bool
+	// SaveFails reports whether the last write of entries has failed. It does not block.
+	SaveFails() bool
 	// Offer sends the entries that this node has stored for a partition to its owner, which may lack
 	// some. It does not block.
 	Offer(part int)

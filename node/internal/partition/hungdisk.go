@@ -12,7 +12,7 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// A node whose disk hangs stays a voting member, but asks everybody to avoid it as an owner and as a
+// A node whose disk hangs or fails stays a voting member, but asks everybody to avoid it as an owner and as a
 // replica. The request expires unless it is repeated, so no message has to report the recovery.
 
 const (
@@ -23,10 +23,10 @@ const (
 
 var hungDiskCall = cluster.Call[cluster.None, cluster.None]{Method: cluster.AnnounceHungDisk}
 
-// announceHungDisk tells all peers while this node's disk hangs, until ctx ends.
+// announceHungDisk tells all peers while this node's disk hangs or fails, until ctx ends.
 func (m *Manager) announceHungDisk(ctx context.Context) {
 	clock.Poll(ctx, announceInterval, func() {
-		if !m.cfg.DiskHangs() {
+		if !m.cfg.DiskHangs() && !m.diskFails() {
 			return
 		}
 		m.avoid(m.cfg.Name)
@@ -36,6 +36,12 @@ func (m *Manager) announceHungDisk(ctx context.Context) {
 			return hungDiskCall.Ask(ctx, m.cfg.Peers, id, cluster.None{})
 		})
 	})
+}
+
+// diskFails reports whether entries or the roster cannot be written. Failed batches alone are no reason to give up
+// partitions: without any, nothing would show whether the disk has recovered.
+func (m *Manager) diskFails() bool {
+	return m.cfg.Settings.SaveFails() || (m.writer.failed.Load() && m.writeRoster() != nil)
 }
 
 func (m *Manager) serveHungDisk(from transport.Hello, _ cluster.None) (cluster.None, error) {

@@ -117,9 +117,10 @@ type fakeSettings struct {
 	offer  func(part int)
 }
 
-func (*fakeSettings) HasDisk() bool { return true }
-func (*fakeSettings) Save() bool    { return true }
-func (*fakeSettings) Stash()        {}
+func (*fakeSettings) HasDisk() bool   { return true }
+func (*fakeSettings) SaveFails() bool { return false }
+func (*fakeSettings) Save() bool      { return true }
+func (*fakeSettings) Stash()          {}
 
 func (*fakeSettings) Put(int, []table.Entry, bool) {}
 

@@ -306,6 +306,7 @@ func TestFormerOwners(t *testing.T) {
 type noSettings struct{}
 
 func (noSettings) HasDisk() bool                { return false }
+func (noSettings) SaveFails() bool              { return false }
 func (noSettings) Save() bool                   { return false }
 func (noSettings) Offer(int)                    {}
 func (noSettings) Put(int, []table.Entry, bool) {}
