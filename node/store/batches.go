@@ -167,7 +167,7 @@ func (s *Store) KeepBatches(batches []node.Batch) (compact bool, err error) {
 	err = s.writeLocked(&s.journalMu, writeLimit, func() error {
 		s.dates.beginWrite()
 		s.dates.add(dates.newest)
-		err := s.appendJournal(encoded)
+		err := s.noteWrite(batchesWrite, s.appendJournal(encoded))
 		j := &s.journal
 		due = s.dates.misordered || j.bytes+j.olderBytes > max(minCompactBytes, compactFactor*j.initialBytes)
 		return err

@@ -94,7 +94,8 @@ func (s *Store) KeepEntries(entries []table.Entry) error {
 		return cmp.Or(compareIDs(a.ID, b.ID), cmp.Compare(b.Number, a.Number))
 	})
 	newest = slices.CompactFunc(newest, func(a, b table.Entry) bool { return a.ID == b.ID })
-	if err := s.writeLocked(&s.entriesMu, writeLimit, func() error { return s.saveEntries(newest) }); err != nil {
+	save := func() error { return s.noteWrite(entriesWrite, s.saveEntries(newest)) }
+	if err := s.writeLocked(&s.entriesMu, writeLimit, save); err != nil {
 		return fmt.Errorf("%w: save the overrides of %d keys in %s: %w", ErrStore, len(entries), s.path, err)
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/internal/partition/custody"
 )
 
 var (
@@ -27,11 +28,22 @@ func (s *Store) KeepName(name string) error { return s.putRecord(nameKey, name) 
 // Roster returns the stored list of the cluster's members.
 func (s *Store) Roster() (r node.Roster, err error) {
 	err = s.getRecord(rosterKey, &r)
+	if s.hasMarker(missedWritesFile) {
+		r = custody.MarkGap(r)
+	}
 	return r, err
 }
 
 // KeepRoster replaces the stored list of the cluster's members.
-func (s *Store) KeepRoster(r node.Roster) error { return s.putRecord(rosterKey, r) }
+func (s *Store) KeepRoster(r node.Roster) error {
+	text, _ := json.Marshal(r) // it has only strings and numbers
+	put := func(tx *writer) error { return tx.put(nodeBucket, rosterKey, text) }
+	save := func() error { return s.noteWrite(rosterWrite, s.commit(put)) }
+	if err := s.disk.DoLong(writeLimit, save, nil); err != nil {
+		return fmt.Errorf("%w: save %s in %s: %w", ErrStore, rosterKey, s.path, err)
+	}
+	return nil
+}
 
 // changeRoster changes what the roster says about the stored settings.
 func (s *Store) changeRoster(change func(node.Roster) node.Roster) error {

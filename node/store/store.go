@@ -32,6 +32,7 @@ type Store struct {
 	index     *entryIndex // nil until it is needed
 
 	journalNoted sync.Once
+	failed       failedWrites
 
 	journalMu   sync.Mutex // guards the fields below
 	lastJournal uint64     // the highest journal number in use

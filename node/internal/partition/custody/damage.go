@@ -36,6 +36,15 @@ func MarkRestored(r ownership.Roster) ownership.Roster {
 	})
 }
 
+// MarkGap returns the roster of a disk that has missed writes until now.
+func MarkGap(r ownership.Roster) ownership.Roster {
+	var rec record
+	_ = json.Unmarshal(r.Settings, &rec) // there may be none
+	rec.Gap = wallTime()
+	r.Settings, _ = json.Marshal(rec) // it has only strings and numbers
+	return r
+}
+
 func withDamage(r ownership.Roster, change func(damage) damage) ownership.Roster {
 	var rec record
 	_ = json.Unmarshal(r.Settings, &rec) // there may be none

@@ -7,7 +7,7 @@
 //
 //	mark.go     the mark, which moves with its partition
 //	record.go   what a node persists about its own disk
-//	damage.go   a disk that has lost entries
+//	damage.go   a disk that has lost entries, or missed writes
 //	proof.go    the rules, as pure functions
 //	tracker.go  the events that set a mark or change the record
 //	resolve.go  the rounds that ask other nodes and remove marks

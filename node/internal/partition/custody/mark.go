@@ -40,6 +40,7 @@ const (
 	read               // its entries are in the partition
 	givenUp            // by an operator
 	volatile           // its node has no data directory, and has answered or was removed
+	partial            // it was read, but has missed writes, so it is no copy of another disk
 )
 
 // maxDisks bounds the disks of a mark, which share their room with the partition's bills.

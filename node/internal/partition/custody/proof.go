@@ -91,6 +91,13 @@ func (r *report) mayHaveHeld(part int) bool {
 	return !isFirstProcess && r.Past.Claim.Incarnation != 0
 }
 
+// hasGap reports whether the node's disk may have missed writes that a disk which m waits for has.
+func (r *report) hasGap(m mark) bool {
+	return r.Current.Gap != 0 && slices.ContainsFunc(m.nodes(awaited), func(node string) bool {
+		return m.disks[node].since <= r.Current.Gap
+	})
+}
+
 // isVolatile reports whether a node is known or presumed to have no data directory.
 func (e *evidence) isVolatile(node string) bool {
 	anyDisk := false
@@ -136,13 +143,15 @@ func (e *evidence) update(m *mark, part int) {
 	}
 }
 
-// markRead returns m after the disks of some nodes were read.
-func (e *evidence) markRead(m mark, nodes []string) mark {
-	m = m.clone()
+// markRead returns a mark after the disks of some nodes were read.
+func (e *evidence) markRead(before mark, nodes []string) mark {
+	m := before.clone()
 	m.scanned = true
 	for _, node := range m.nodes(awaited) {
 		switch by, r := e.reportOf(node, m.disks[node].since); {
 		case r == nil || !slices.Contains(nodes, by):
+		case r.hasGap(before):
+			m.set(node, partial)
 		case r.HasDisk:
 			m.set(node, read)
 		default:
@@ -194,7 +203,7 @@ func (e *evidence) isComplete(m mark, part int, nodes []string) bool {
 }
 
 // hasOtherCopy reports whether only one disk is missing, and everything on it is on a second disk. Every
-// change is on two, unless its node was the only member.
+// change is on two, unless its node was the only member, or a write has failed.
 func (e *evidence) hasOtherCopy(m mark, part int, nodes []string) bool {
 	if len(m.disks)-len(m.nodes(read)) > 1 {
 		return false
@@ -243,7 +252,7 @@ func (e *evidence) hasLastHolder(m mark, part int, nodes []string) bool {
 		if !ok || c.Incarnation == holder.Claim.Incarnation {
 			c = earlierClaim{claim: holder.Claim, Until: math.MaxInt64}
 		}
-		if !e.reports[node].HasDisk || !c.Partitions.has(part) {
+		if !e.reports[node].HasDisk || !c.Partitions.has(part) || e.reports[node].hasGap(m) {
 			return false
 		}
 		witnesses := 0
@@ -253,7 +262,8 @@ func (e *evidence) hasLastHolder(m mark, part int, nodes []string) bool {
 			if w.hasMissed(holder.Node, c.Incarnation, c.Until) {
 				return false
 			}
-			if r.HasDisk && w.Written != 0 && w.Created <= c.At && knewHolder && slices.Contains(c.Members, w.Node) {
+			hasRecord := r.HasDisk && w.Written != 0 && w.Created <= c.At && !r.hasGap(m)
+			if hasRecord && knewHolder && slices.Contains(c.Members, w.Node) {
 				witnesses++
 			}
 		}

@@ -39,6 +39,8 @@ func TestProofsAfterRestart(t *testing.T) {
 		}
 	}
 	away := func(r *record) { r.Written -= 10 * day }
+	full := func(r *record) { r.Gap = stopped + 500 }
+	onceFull := func(r *record) { r.Gap = stopped - day }
 	empty := func(node string) record { return record{Node: node, Created: stopped + 1} }
 	a, b, c, d := stoppedNode("a", true), stoppedNode("b", false), stoppedNode("c", false), stoppedNode("d", false)
 	for name, test := range map[string]struct {
@@ -55,6 +57,14 @@ func TestProofsAfterRestart(t *testing.T) {
 		"empty disks are no witnesses":    {back: []record{a, b, empty("c"), empty("d")}},
 		"both holders have empty disks":   {back: []record{empty("a"), b, c, d, empty("e")}},
 		"the last node to stop is absent": {back: []record{stoppedNode("a", false), stoppedNode("b", false, leftFor("e")), c, d}},
+		"a full disk is no second copy":   {back: []record{stoppedNode("a", true, full), b, c, d}},
+		"a full disk is no witness":       {back: []record{a, b, stoppedNode("c", false, full)}},
+		"a full disk is not needed":       {back: []record{a, b, c, stoppedNode("d", true, full)}, complete: true},
+		"a full disk has caught up":       {back: []record{stoppedNode("a", true, onceFull), b, c}, complete: true},
+		"all disks are back, and one was full": {
+			back:     []record{stoppedNode("a", true, full), b, c, d, stoppedNode("e", false)},
+			complete: true,
+		},
 		"an outdated disk is not needed": {
 			back:     []record{a, b, c, d, stoppedNode("e", true, away)},
 			complete: true, read: []string{"a", "b", "c", "d"},
@@ -87,7 +97,7 @@ func TestProofsAfterRestart(t *testing.T) {
 func TestMarkIsStoredBesideBills(t *testing.T) {
 	bills := merge.Bills{{Debtor: "n1", Seq: 3}}
 	m := mark{since: stopped, interrupted: true, scanned: true, disks: map[string]disk{
-		"a": {awaited, 5}, "b": {read, 0}, "c": {givenUp, stopped}, "d": {volatile, 1},
+		"a": {awaited, 5}, "b": {read, 0}, "c": {givenUp, stopped}, "d": {volatile, 1}, "e": {partial, 2},
 	}}
 	marked := withMark(bills, &m)
 	if got, ok := readMark(marked); !ok || !reflect.DeepEqual(got, m) {

@@ -33,6 +33,8 @@ type record struct {
 	Founded millis `json:"founded,omitempty"`
 	// Outdated is when the disk was last current, while it may have entries that were deleted since.
 	Outdated millis `json:"outdated,omitempty"`
+	// Gap is the last start that followed failed writes. Until then, the disk and this record may have missed changes.
+	Gap millis `json:"gap,omitempty"`
 
 	Members []string        `json:"members,omitempty"` // without this node, if it has left
 	Claim   claim           `json:"claim,omitzero"`
@@ -122,7 +124,7 @@ func recordOf(r ownership.Roster, self string, boot uint64) record {
 	case len(r.Members) == 0:
 		return record{Node: self, Created: startOf(boot), Damage: rec.Damage}
 	}
-	rec = record{Node: self, Outdated: 1, Members: slices.Concat(r.Members, r.Apart), Damage: rec.Damage}
+	rec = record{Node: self, Outdated: 1, Members: slices.Concat(r.Members, r.Apart), Damage: rec.Damage, Gap: rec.Gap}
 	if len(r.Members) == 1 && len(r.Apart) == 0 {
 		rec.Members = []string{self} // a node that was alone may have been renamed
 	} else if r.Left {
