@@ -27,7 +27,7 @@ back with an empty directory then stays a member.
 Never remove a member that is still running behind a network partition: both sides would
 decide, and admit up to twice the limit.
 
-Exit codes: 0 removed, 1 no such member or it is the node at --addr, 2 the node did not
+Exit codes: 0 removed, 1 no such member or it is still running, 2 the node did not
 answer.`,
 		Example: "  drossel members rm n2 --addr 127.0.0.1:7082",
 		Args:    cobra.ExactArgs(1),

@@ -96,6 +96,23 @@ func TestOperatorRemovesMissingMajority(t *testing.T) {
 	}
 }
 
+func TestRunningMemberIsNotRemoved(t *testing.T) {
+	withSettings(t, 3, func(o *settingsOracle) {
+		if err := o.giveUp("n3", "n1"); err == nil || !strings.Contains(err.Error(), "still running") {
+			o.t.Errorf("got %v, want a refusal", err)
+		}
+		if members := o.running["n1"].Status().Members; members != 3 {
+			o.t.Errorf("%d members are left, want all 3", members)
+		}
+		o.kill("n3")
+		if err := o.giveUp("n3", "n1"); err != nil { // before the others have noticed
+			o.t.Error(err)
+		}
+		o.settle()
+		o.wantAll()
+	})
+}
+
 func TestLastNodeToStopIsAwaited(t *testing.T) {
 	withSettings(t, 3, func(o *settingsOracle) {
 		o.stop("n1")
