@@ -10,6 +10,19 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
+// lastGoodKeeper is a store that has last good policies.
+type lastGoodKeeper struct {
+	keeper
+	text string
+}
+
+func (k *lastGoodKeeper) LastGoodPolicies() (string, Source, error) { return k.text, Source{}, nil }
+
+func (k *lastGoodKeeper) KeepLastGoodPolicies(text string, _ Source) error {
+	k.text = text
+	return nil
+}
+
 func TestCreditsKeepTheirKindOfUnit(t *testing.T) {
 	text := func(name, unit string) string {
 		return fmt.Sprintf("prices: {m: {input_tokens: 1}}\n"+
@@ -32,6 +45,14 @@ func TestCreditsKeepTheirKindOfUnit(t *testing.T) {
 			}
 			if _, err := n.Apply(t.Context(), "limits.yaml", next.Text()); !errors.Is(err, c.want) {
 				t.Errorf("%+v: apply: %v", c, err)
+			}
+			disk := &lastGoodKeeper{text: set(t, text("balance", c.from)).Text()}
+			restarted, err := New(Config{Policies: next, Store: disk})
+			if !errors.Is(err, c.want) {
+				t.Errorf("%+v: restart: %v", c, err)
+			}
+			if err == nil {
+				restarted.Close()
 			}
 		})
 	}

@@ -125,7 +125,11 @@ func (s *Syncer) SetOwn(own Policies) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	next := *s.state.Load()
-	if err := keepsBalances(next.Own.Set, own.Set); err != nil {
+	previous := next.Own.Set
+	if previous == nil { // the source may have changed while the node was down
+		previous = s.storedBefore(own.Set)
+	}
+	if err := keepsBalances(previous, own.Set); err != nil {
 		return err
 	}
 	own.Source.Revision = risingRevision(next.Own, own)

@@ -136,6 +136,9 @@ func (s *Syncer) substitute(text string, from policy.Source, origin string) erro
 	if !next.wants(id) {
 		return nil
 	}
+	if err := keepsBalances(next.Own.Set, set); err != nil { // a peer without a disk could not refuse them
+		return err
+	}
 	next.substituted = true
 	if err := s.replaceOwn(next, Policies{set, from}); err != nil {
 		return err
