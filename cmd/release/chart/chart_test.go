@@ -303,6 +303,21 @@ func TestValidation(t *testing.T) {
 	}
 }
 
+func TestUpgradeKeepsItsKind(t *testing.T) {
+	for from, running := range map[string]metav1.Object{
+		"StatefulSet": must(t, "").StatefulSet,
+		"Deployment":  must(t, "kind: Deployment").Deployment,
+		"DaemonSet":   must(t, "kind: DaemonSet").DaemonSet,
+	} {
+		for _, to := range []string{"StatefulSet", "Deployment", "DaemonSet"} {
+			_, err := render(t, "kind: "+to, running)
+			if isRefused := err != nil && strings.Contains(err.Error(), "--set kind="+from); isRefused != (from != to) {
+				t.Errorf("from %s to %s: %v", from, to, err)
+			}
+		}
+	}
+}
+
 func TestRefused(t *testing.T) {
 	for values, want := range map[string]string{
 		"replcas: 3":                     "additional properties 'replcas' not allowed",

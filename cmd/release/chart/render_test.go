@@ -159,7 +159,8 @@ func texts(t *testing.T, values string, have ...metav1.Object) (map[string]strin
 	if err != nil {
 		t.Fatalf("%v:\n%s", err, values)
 	}
-	all, err := util.ToRenderValues(ours, given, common.ReleaseOptions{Name: "drossel", Namespace: "limits", IsInstall: true}, nil)
+	options := common.ReleaseOptions{Name: "drossel", Namespace: "limits", IsInstall: len(have) == 0, IsUpgrade: len(have) > 0}
+	all, err := util.ToRenderValues(ours, given, options, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -1,8 +1,17 @@
 {{- $v := .Values }}
+{{- $name := include "drossel.name" . }}
+{{- /* Helm would delete the former workload without waiting for the new pods. */}}
+{{- if and .Release.IsUpgrade (not (lookup "apps/v1" $v.kind .Release.Namespace $name)) }}
+{{- range $kind := without (list "StatefulSet" "Deployment" "DaemonSet") $v.kind }}
+{{- if eq (dig "metadata" "labels" "app.kubernetes.io/instance" "" (lookup "apps/v1" $kind $.Release.Namespace $name)) $.Release.Name }}
+{{- fail (printf "kind: this upgrade would replace the %s %s with a %s, and lose its state. Repeat --set kind=%s. To change the kind, take a backup, uninstall, and restore it" $kind $name $v.kind $kind) }}
+{{- end }}
+{{- end }}
+{{- end }}
 apiVersion: apps/v1
 kind: {{ $v.kind }}
 metadata:
-  name: {{ include "drossel.name" . }}
+  name: {{ $name }}
   labels:
     {{- include "drossel.labels" . | nindent 4 }}
   {{- with $v.annotations }}
@@ -22,6 +31,7 @@ spec:
   replicas: {{ int $v.replicas }}
   {{- end }}
   {{- if eq $v.kind "Deployment" }}
+  minReadySeconds: 5 # an old pod hands off before the next one is replaced
   strategy:
     {{- $v.updateStrategy | default (dict "type" "RollingUpdate" "rollingUpdate" (dict "maxSurge" 1 "maxUnavailable" 0)) | toYaml | nindent 4 }}
   {{- else if $v.updateStrategy }}
