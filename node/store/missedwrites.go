@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// After a failed write, the roster still says that the directory has all changes, and a full disk has no room to
+// After a failed write, the roster still marks the directory as complete, and a full disk has no room to
 // correct it. It does have room for an empty file. While that exists, Roster reports that writes were missed.
 
 const missedWritesFile = "missed-writes"

@@ -208,7 +208,7 @@ func (m *Model) Check(r Request) Answer {
 }
 
 // chargePastUsage charges and bills the tokens that a denied check has reported to policies with After.
-// They have been used, whatever another policy says.
+// They are already consumed, even if another policy denies the check.
 func (m *Model) chargePastUsage(parts []Request, demands []demand) {
 	for _, d := range demands {
 		if d.after {

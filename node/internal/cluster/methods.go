@@ -13,7 +13,7 @@ const (
 	OfferUsage transport.Method = 82
 	// ProtectKey makes an owner whose table is full admit the key of a customer.
 	ProtectKey transport.Method = 90
-	// ProtectBan is ProtectKey for a ban. Release 0.5 lacks it too.
+	// ProtectBan is ProtectKey for a ban. Release 0.5 does not support it.
 	ProtectBan transport.Method = 93
 	// AnnounceHungDisk reports that the sender's disk does not answer.
 	AnnounceHungDisk transport.Method = 91
