@@ -185,8 +185,7 @@ func (p *refusing) serve(c net.Conn, to *server) {
 		if strings.Contains(command, "EVALSHA") {
 			select {
 			case text := <-p.says:
-				fmt.Fprintf(c, "-%s\r\n", text)
-				continue
+				command = failingCommand(text)
 			default:
 			}
 		}
@@ -194,6 +193,17 @@ func (p *refusing) serve(c net.Conn, to *server) {
 			return
 		}
 	}
+}
+
+// failingCommand returns a command that Redis answers with the error text. A reply from the proxy
+// itself could overtake the replies to earlier commands of a pipeline.
+func failingCommand(text string) string {
+	args := []string{"EVAL", "return {err = ARGV[1]}", "0", text}
+	command := fmt.Appendf(nil, "*%d\r\n", len(args))
+	for _, arg := range args {
+		command = fmt.Appendf(command, "$%d\r\n%s\r\n", len(arg), arg)
+	}
+	return string(command)
 }
 
 // readCommand reads an array of texts as it is sent.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -158,6 +159,10 @@ type proxy struct {
 	conns sync.WaitGroup
 }
 
+// scriptReply matches the array that the script returns, but no handshake. Replies to the client's
+// warm-up or to a probe may precede it.
+var scriptReply = regexp.MustCompile(`^([:+]\w+\r\n)*\*`)
+
 func newProxy(t testing.TB, to *server) *proxy {
 	t.Helper()
 	l, err := net.Listen("unix", filepath.Join(to.dir, "p"))
@@ -182,7 +187,7 @@ func newProxy(t testing.TB, to *server) *proxy {
 				b := make([]byte, 4096)
 				for {
 					n, err := s.Read(b)
-					if err != nil || p.loses.Load() && b[0] == '*' { // not of a connection that is only being made
+					if err != nil || (p.loses.Load() && scriptReply.Match(b[:n])) {
 						return
 					}
 					c.Write(b[:n])
