@@ -63,12 +63,17 @@ func TestFallbackUsageStaysInItsWindow(t *testing.T) {
 
 // A refund that follows its check at the same node finds the charge, however soon the owner is back.
 func TestRefundFindsFallbackUsage(t *testing.T) {
+	t.Run("one key", func(t *testing.T) { testRefundAfterFallback(t, "quota") })
+	t.Run("several keys", func(t *testing.T) { testRefundAfterFallback(t, "") })
+}
+
+func testRefundAfterFallback(t *testing.T, policyName string) {
 	synctest.Test(t, func(t *testing.T) {
 		f, heal := cutOffFleet(t)
 		a := f.get("a")
 		var open []policy.Request
 		for i := range 20 {
-			req := policy.Request{Policy: "quota", Key: fmt.Sprint("k", i), Cost: 7}
+			req := policy.Request{Policy: policyName, Attributes: map[string]string{"k": fmt.Sprint(i)}, Cost: 7}
 			if d, err := a.Check(t.Context(), req); err != nil || !d.Allowed || !d.Degraded {
 				t.Fatalf("%+v, %v", d, err)
 			}
@@ -79,7 +84,7 @@ func TestRefundFindsFallbackUsage(t *testing.T) {
 		for _, req := range open {
 			go func() {
 				defer func() { done <- struct{}{} }()
-				look := policy.Request{Policy: req.Policy, Key: req.Key, CheckOnly: true}
+				look := policy.Request{Policy: req.Policy, Attributes: req.Attributes, CheckOnly: true}
 				for d, _ := a.Check(t.Context(), look); d.Degraded; d, _ = a.Check(t.Context(), look) {
 					time.Sleep(time.Millisecond)
 				}
@@ -89,7 +94,7 @@ func TestRefundFindsFallbackUsage(t *testing.T) {
 				}
 				time.Sleep(3 * time.Second)
 				if d, err := a.Check(t.Context(), look); err != nil || d.Remaining != 30 {
-					t.Errorf("%s: %d of 30 remain after the refund, %v", req.Key, d.Remaining, err)
+					t.Errorf("%s: %d of 30 remain after the refund, %v", req.Attributes, d.Remaining, err)
 				}
 			}()
 		}
