@@ -15,6 +15,9 @@ const notForwarded = "This proxy does not forward the request, because "
 // authorize implements llm.Options.Authorize.
 func (u *Upstream) authorize(r *http.Request, in llm.Intent) (reason string) {
 	ex := exchangeOf(r.Context())
+	if in.Body != nil {
+		ex.bodyShare.shrink(max(r.ContentLength, int64(len(in.Body))))
+	}
 	ex.pausable = pausableCallOf(in)
 	for _, model := range in.Models {
 		if !ex.models.contain(model) {

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	smallBody   = 256 << 10 // up to this size, a body never waits
+	smallBody   = 256 << 10 // up to this size, an uncompressed body never waits
 	largestBody = 32 << 20  // a larger one is refused without being read
 	bodyWait    = 30 * time.Second
 )
@@ -28,27 +28,50 @@ func newBodyBudget(bytes int64) *bodyBudget {
 	return &bodyBudget{free: bytes, held: make(map[string]int64), freed: make(chan struct{})}
 }
 
-// admit waits until the body of r fits, and reports whether it does. The caller must then call release.
-// A body of unknown length counts as the largest while it is read, and replaces r.Body.
-func (b *bodyBudget) admit(r *http.Request, customer string) (release func(), fits bool) {
+// A bodyShare is the part of the budget that one request holds.
+type bodyShare struct {
+	budget   *bodyBudget
+	customer string
+	size     int64
+}
+
+// shrink returns to the budget what a body of the given size does not need.
+func (s *bodyShare) shrink(size int64) {
+	if size <= smallBody {
+		size = 0
+	}
+	if size < s.size {
+		s.budget.release(s.customer, s.size-size)
+		s.size = size
+	}
+}
+
+// admit waits until the body of r fits, and reports whether it does. It may replace r.Body. A chunked or
+// compressed body counts as the largest until its size is known. The caller must shrink the share after
+// decompressing, and to 0 at the end.
+func (b *bodyBudget) admit(r *http.Request, customer string) (share bodyShare, fits bool) {
 	size := r.ContentLength
-	if size < 0 {
-		size = readAhead(r, smallBody)
+	if size == 0 || size > largestBody {
+		return share, true
 	}
-	if size <= smallBody || size > largestBody {
-		return func() {}, true
+	isCompressed := len(r.Header["Content-Encoding"]) > 0
+	if size < 0 || isCompressed {
+		size = readAhead(r, smallBody) // so that a small body holds nothing during a slow upload
+		if size > smallBody || isCompressed {
+			size = largestBody
+		}
 	}
-	if r.ContentLength < 0 {
-		size = largestBody
+	if size <= smallBody {
+		return share, true
 	}
 	if !b.acquire(r.Context(), customer, size) {
-		return nil, false
+		return share, false
 	}
-	if r.ContentLength < 0 {
-		size = min(readAhead(r, largestBody), largestBody)
-		b.release(customer, largestBody-size)
+	share = bodyShare{b, customer, size}
+	if r.ContentLength < 0 && !isCompressed {
+		share.shrink(readAhead(r, largestBody))
 	}
-	return func() { b.release(customer, size) }, true
+	return share, true
 }
 
 // readAhead returns the length of a body, or limit+1 if it is longer. The body can still be read whole.

@@ -1,6 +1,8 @@
 package llmproxy
 
 import (
+	"bytes"
+	"compress/gzip"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -47,16 +49,50 @@ func TestBodiesOfUnknownLength(t *testing.T) {
 		}
 		b := newBodyBudget(4 * largestBody)
 		r := httptest.NewRequest(http.MethodPost, "/", body)
-		release, fits := b.admit(r, "ann")
+		share, fits := b.admit(r, "ann")
 		if !fits || b.held["ann"] != tt.held {
 			t.Fatalf("%+v: fits = %t, with %d bytes held", tt, fits, b.held["ann"])
 		}
 		if n, err := io.Copy(io.Discard, r.Body); n != tt.size || err != tt.err {
 			t.Errorf("%+v: read %d bytes, %v", tt, n, err)
 		}
-		release()
+		share.shrink(0)
 		if len(b.held) != 0 || b.free != 4*largestBody {
 			t.Errorf("%+v: %d bytes are free at the end", tt, b.free)
+		}
+	}
+}
+
+func TestCompressedBodiesCountInFull(t *testing.T) {
+	r := newRig(t, tenantLimits)
+	held := func() (sum int64) {
+		r.bodies.mu.Lock()
+		defer r.bodies.mu.Unlock()
+		for _, size := range r.bodies.held {
+			sum += size
+		}
+		return sum
+	}
+	during := make(chan int64, 1)
+	r.setAnswer(func(w http.ResponseWriter, _ *http.Request) {
+		during <- held()
+		io.WriteString(w, chatAnswer)
+	})
+	for size, want := range map[int]int64{smallBody: 0, 4 * smallBody: 4 * smallBody} {
+		var body bytes.Buffer
+		z := gzip.NewWriter(&body)
+		io.WriteString(z, chatBody+strings.Repeat(" ", size-len(chatBody)))
+		z.Close()
+		req := httptest.NewRequest(http.MethodPost, chatPath, &body)
+		req.Header.Set("Authorization", "Bearer "+annKey)
+		req.Header.Set("Content-Encoding", "gzip")
+		res := httptest.NewRecorder()
+		r.ServeHTTP(res, req)
+		if res.Code != http.StatusOK {
+			t.Fatalf("%d bytes: status %d: %s", size, res.Code, res.Body)
+		}
+		if got := <-during; got != want || held() != 0 {
+			t.Errorf("%d bytes: %d held during the call and %d after it, want %d and 0", size, got, held(), want)
 		}
 	}
 }

@@ -118,6 +118,7 @@ type exchange struct {
 
 	proxy      *Proxy
 	ids        storedid.Exchange
+	bodyShare  bodyShare
 	openedBody []byte          // the body with the provider's IDs, if that differs
 	bodyLen    int64           // of the original of openedBody
 	background *backgroundCall // nil for other calls
@@ -273,11 +274,12 @@ func (p *Proxy) serve(w *responseWriter, r *http.Request, t *target, path string
 	if r.ContentLength != 0 { // the server clears the deadline at the end of the body
 		_ = w.control.SetReadDeadline(time.Now().Add(uploadTimeout))
 	}
-	release, fits := p.bodies.admit(r, ex.ids.Owner)
+	share, fits := p.bodies.admit(r, ex.ids.Owner)
 	if !fits {
 		return &refusal{http.StatusServiceUnavailable, refused, "Too many large requests are in flight. Try again."}
 	}
-	defer release()
+	ex.bodyShare = share
+	defer ex.bodyShare.shrink(0)
 	ctx := context.WithValue(r.Context(), exchangeKey{}, ex)
 	if p.cfg.ContinueTrace != nil {
 		ctx = p.cfg.ContinueTrace(ctx, r.Header)
