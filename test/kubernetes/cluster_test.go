@@ -60,6 +60,7 @@ func startCluster(t *testing.T) *cluster {
 		machine.Skip(t, "a machine for a kubelet", "run as root on Debian with cgroup v1")
 	}
 	machine.Program(t, "micromamba")
+	machine.Program(t, "nft")
 	root, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)

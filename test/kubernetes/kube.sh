@@ -161,6 +161,7 @@ up() {
 	image localhost/pause:1 "$tools/pause"
 	await run kubectl wait --for=condition=Ready node/kube
 	await run kubectl get serviceaccount default
+	await run nft list table ip kube-proxy # without it, pods run but no Service answers
 	volumes | run kubectl create --validate=false -f - >/dev/null
 	run kubectl get nodes -o wide
 }
