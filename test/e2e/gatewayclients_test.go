@@ -132,6 +132,21 @@ policies: {web: {when: {user: present}, key: [user], limits: {requests: 1/d}}}`)
 	}
 }
 
+// A mistake in the URL of the node must not switch off all limits unnoticed.
+func TestGatewaysRefuseWithAWrongURL(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
+	service := newBackend(t)
+	d := start(t)
+	eachGateway(t, func(t *testing.T, name string, g gateway) {
+		at := g.run(t, name, d.http, service.addr, "/v1/auth?", "/v1/typo?")
+		waitFor(t, "an error", func() bool { // a late answer fails open
+			status := rawStatus(t, "127.0.0.1", at, "/", "")
+			return status == http.StatusNotFound || status == http.StatusInternalServerError
+		})
+	})
+}
+
 // runGatewayBehind is runAnyGateway with the gateway's own settings for a load balancer, if balanced is set.
 func runGatewayBehind(t *testing.T, name, source string, balanced bool, d *daemon, service string) string {
 	g, ok := gateways[name]

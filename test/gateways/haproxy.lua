@@ -56,16 +56,18 @@ local function drossel(txn)
 		local values = res.headers and res.headers[name]
 		if values and values[0] ~= "" then txn.http:req_set_header(name, values[0]) end
 	end
-	-- The response that HAProxy generates if no node answers has no problem body.
+	-- If no node answers, HAProxy generates a 5xx without a problem body. A wrong URL must not fail open like that.
 	local kind = res.headers and res.headers["content-type"]
-	if not kind or not kind[0]:find("application/problem+json", 1, true) then return end
+	local denied = kind and kind[0]:find("application/problem+json", 1, true)
+	local misdirected = res.status and res.status >= 300 and res.status < 500
+	if not denied and not misdirected then return end
 	local reply = txn:reply{status = res.status}
 	for _, name in ipairs{"content-type", "retry-after", "x-ratelimit-denial", "ratelimit", "ratelimit-policy", "x-ratelimit-limit", "x-ratelimit-remaining",
 		"x-ratelimit-reset", "www-authenticate"} do
 		local values = res.headers[name]
 		if values then reply:add_header(name, values[0]) end
 	end
-	reply:set_body(res.body)
+	reply:set_body(res.body or "")
 	txn:done(reply)
 end
 
