@@ -45,7 +45,7 @@ func (s *Store) openDatabase() error {
 	case err != nil:
 		return fmt.Errorf("%w: open %s: %w", ErrStore, s.path, err)
 	}
-	if !s.isVersion0() {
+	if !s.isBelow(1) {
 		s.markTokens()
 	}
 	return nil
@@ -132,7 +132,7 @@ func (s *Store) initialize() error {
 		sealed = isSealed(tx, tx.ID())
 		return nil
 	})
-	if complete && (sealed || s.isVersion0()) {
+	if complete && (sealed || s.isBelow(1)) {
 		return nil
 	}
 	err := s.update(func(tx *writer) error {

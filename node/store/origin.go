@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
 )
 
 const (
@@ -38,7 +39,7 @@ type originRecord struct {
 // Otherwise it records both. node.New calls it. The error wraps ErrStore.
 func (s *Store) CheckOrigin(partitions int, fingerprint string) error {
 	own := Origin{partitions, fingerprint}
-	if recorded, err := s.compareOrigin(own); recorded || err != nil || s.isVersion0() {
+	if recorded, err := s.compareOrigin(own); recorded || err != nil || s.isBelow(cluster.Oldest) {
 		return err
 	}
 	r := originRecord{Origin: own, Assumed: s.hasKeyedData()}

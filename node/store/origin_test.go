@@ -60,3 +60,17 @@ func TestOriginGuardsData(t *testing.T) {
 		})
 	}
 }
+
+// A node whose cluster may be too old to join leaves its directory as it is.
+func TestOriginWaitsForTheUpgrade(t *testing.T) {
+	for version, want := range []bool{false, false, true, true} {
+		dir := t.TempDir()
+		s := open(t, dir)
+		if err := errors.Join(s.KeepClusterVersion(uint32(version)), s.CheckOrigin(7, "right")); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := os.Stat(filepath.Join(dir, "origin.json")); (err == nil) != want {
+			t.Errorf("version %d: %v; want a record: %t", version, err, want)
+		}
+	}
+}

@@ -7,6 +7,8 @@ import (
 	"strconv"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/drossel-dev/drossel/node/internal/cluster"
 )
 
 // versionKey holds the cluster version, or noVersion from the creation of the database until its node has
@@ -58,12 +60,13 @@ func hasState(tx *bbolt.Tx) bool {
 		})
 }
 
-// isVersion0 reports whether an older release has left the database at version 0. Open does not change
-// such a directory, because the node may turn out to be unable to join its cluster.
-func (s *Store) isVersion0() (is bool) {
+// isBelow reports whether an older release has left the database at a lower cluster version. Such a
+// directory may have to stay unchanged, because the node may turn out to be unable to join its cluster.
+func (s *Store) isBelow(version cluster.Version) (is bool) {
 	_ = s.db.View(func(tx *bbolt.Tx) error { // cannot fail: Open has just read the database
 		value := tx.Bucket(nodeBucket).Get(versionKey)
-		is = value == nil || string(value) == "0"
+		stored, err := versionOf(tx)
+		is = err == nil && string(value) != noVersion && cluster.Version(stored) < version
 		return nil
 	})
 	return is
