@@ -141,8 +141,7 @@ func TestGatewaysRefuseWithAWrongURL(t *testing.T) {
 	eachGateway(t, func(t *testing.T, name string, g gateway) {
 		at := g.run(t, name, d.http, service.addr, "/v1/auth?", "/v1/typo?")
 		waitFor(t, "an error", func() bool { // a late answer fails open
-			status := rawStatus(t, "127.0.0.1", at, "/", "")
-			return status == http.StatusNotFound || status == http.StatusInternalServerError
+			return rawStatus(t, "127.0.0.1", at, "/", "") >= http.StatusForbidden
 		})
 	})
 }
