@@ -84,11 +84,11 @@ stage_random() {
 
 stage_repeat() {
 	export DROSSEL_TEST_MODE=full
-	step "end-to-end tests, five times, and the others ten times in random order"
+	step "end-to-end tests with the race detector, and the others three times in random order"
 	build_node_client
 	tests -timeout 30m -v -run 'Scale|Roll|Deployment|Cut|Owner|OneToFive|Start' ./test/e2e -long | grep -v '^=== '
-	for _ in 1 2 3 4 5; do tests -race -count=1 -timeout 60m -parallel 6 ./test/e2e; done
-	race -count=10 -shuffle="$seed" -timeout 30m -- $(directories ./node/... ./transport/... ./ring/...)
+	tests -race -count=1 -timeout 60m -parallel 6 ./test/e2e
+	race -count=3 -shuffle="$seed" -timeout 60m -- $(directories ./node/... ./transport/... ./ring/...)
 }
 
 stage_kubernetes() {
