@@ -82,7 +82,6 @@ func TestSameAsRatelimit(t *testing.T) {
 func compareServices(t *testing.T, oracle rls.RateLimitServiceClient, ours *cluster, r *rand.Rand, requests int) (asked int) {
 	t.Helper()
 	left := map[string]uint32{} // of a descriptor, as the oracle said
-	shadowSkipped := false
 	for range requests {
 		in := &rls.RateLimitRequest{Domain: "shop"}
 		n := 1 + r.IntN(2)
@@ -115,13 +114,6 @@ func compareServices(t *testing.T, oracle rls.RateLimitServiceClient, ours *clus
 		for i, w := range want.Statuses {
 			if w.CurrentLimit != nil {
 				left[names[i]] = w.LimitRemaining
-			}
-			if in.Descriptors[i].Entries[0].Key == "tried" {
-				// A node skips a shadow limit whose owner is a few milliseconds late. The counts differ from then on.
-				shadowSkipped = shadowSkipped || got.Statuses[i].CurrentLimit == nil
-				if shadowSkipped && got.Statuses[i].Code == w.Code {
-					continue
-				}
 			}
 			if wrong := differs(got.Statuses[i], w); wrong != "" {
 				t.Fatalf("request %d, %v: %s:\n%v\nwant\n%v", asked, in, wrong, got.Statuses[i], w)

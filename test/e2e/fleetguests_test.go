@@ -16,12 +16,10 @@ import (
 	"github.com/drossel-dev/drossel/test/release"
 )
 
-// TestManyInstances starts the program of the embedded guide up to sixty times at once, and replaces all instances.
-func TestManyInstances(t *testing.T) {
+// TestSixtyInstances starts the program of the embedded guide sixty times at once, and replaces all instances.
+func TestSixtyInstances(t *testing.T) {
 	machine.Exhaustive(t)
-	const limit = 3
-	// With a thirtieth of a slow core each, instances miss their gossip probes and never agree on the owners.
-	size := min(60, 15*runtime.NumCPU())
+	const size, limit = 60, 3
 	f := newFleet(t)
 	f.zones = 3
 	f.runBy = []string{"nice", "-n", "10"} // otherwise they starve the test, which is their DNS server
