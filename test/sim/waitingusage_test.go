@@ -8,6 +8,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node"
 )
 
 const waitingPolicies = `policies: {
@@ -17,16 +18,22 @@ const waitingPolicies = `policies: {
   log: {key: [k], consistency: direct, limits: [
     {name: short, rate: 30/min, algorithm: sliding_window}, {name: long, quota: 300/day}]}}`
 
-// cutOffFleet returns three nodes, of which "a" has no quorum until heal is called.
-func cutOffFleet(t *testing.T) (f *fleet, heal func()) {
+// waitingFleet returns three nodes at the start of a minute.
+func waitingFleet(t *testing.T, change func(*node.Config)) *fleet {
 	g := &fleetGroup{policy: "p", key: "x", limits: []bucket.Limit{{Count: 1, Per: time.Hour, Burst: 10}}}
-	f = newFleet(t, 1, []*fleetGroup{g}, nil)
+	f := newFleet(t, 1, []*fleetGroup{g}, change)
 	for _, name := range []string{"a", "b", "c"} {
 		f.start(name)
 	}
 	f.settle()
 	f.apply(waitingPolicies)
 	time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute)))
+	return f
+}
+
+// cutOffFleet returns three nodes, of which "a" has no quorum until heal is called.
+func cutOffFleet(t *testing.T) (f *fleet, heal func()) {
+	f = waitingFleet(t, nil)
 	heal = f.cut("a")
 	time.Sleep(5 * time.Second)
 	return f, heal
@@ -102,4 +109,62 @@ func testRefundAfterFallback(t *testing.T, policyName string) {
 			<-done
 		}
 	})
+}
+
+// Without tunnels, a third node relays checks around a broken link, but no usage. A refund must not take that way.
+func TestRefundDoesNotOvertakeUsage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := waitingFleet(t, func(c *node.Config) {
+			c.Unfinalized = true
+			c.Deadline = 50 * ms
+		})
+		a := f.get("a")
+		req := requestOwnedBy(t, f.get("b"))
+		f.network.Cut("a", "b")
+		f.network.Cut("b", "a")
+		if d, err := a.Check(t.Context(), req); err != nil || !d.Allowed || !d.Degraded {
+			t.Fatalf("the check: %+v, %v", d, err)
+		}
+		time.Sleep(3 * time.Second)
+		look := policy.Request{Policy: req.Policy, Key: req.Key, CheckOnly: true}
+		if d, err := a.Check(t.Context(), look); err != nil || d.Degraded || d.Remaining != 30 {
+			t.Fatalf("%+v, %v; want a relayed answer without the usage", d, err)
+		}
+		req.Refund = true
+		if _, err := a.Check(t.Context(), req); err == nil {
+			t.Error("the refund is confirmed, but the owner has nothing to return")
+		}
+	})
+}
+
+// A refund fails at once if its owner is known to be down, and leaves the rest of a batch its time.
+func TestRefundDoesNotAwaitDeadOwner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := waitingFleet(t, func(c *node.Config) { c.Deadline = 50 * ms })
+		a := f.get("a")
+		req := requestOwnedBy(t, f.get("b"))
+		f.crash("b")
+		time.Sleep(20 * ms)
+		if d, err := a.Check(t.Context(), req); err != nil || !d.Allowed || !d.Degraded {
+			t.Fatalf("the check: %+v, %v", d, err)
+		}
+		req.Refund = true
+		began := time.Now()
+		if _, err := a.Check(t.Context(), req); err == nil || time.Since(began) > 0 {
+			t.Errorf("the refund returns %v after %v, want an error at once", err, time.Since(began))
+		}
+	})
+}
+
+// requestOwnedBy returns a request for 7 of the quota of an unused key.
+func requestOwnedBy(t *testing.T, owner *member) policy.Request {
+	for i := 0; ; i++ {
+		d, err := owner.Check(t.Context(), policy.Request{Policy: "quota", Key: fmt.Sprint(i), CheckOnly: true})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if d.Node == owner.name {
+			return policy.Request{Policy: "quota", Key: fmt.Sprint(i), Cost: 7}
+		}
+	}
 }

@@ -97,3 +97,23 @@ func TestForgive(t *testing.T) {
 		t.Errorf("%+v", l.Stats())
 	}
 }
+
+// Flush repeats a refused bill until the deadline, and reports whether the debt is paid.
+func TestFlush(t *testing.T) {
+	for refusals, want := range map[int]bool{0: true, 3: true, 1000: false} {
+		synctest.Test(t, func(t *testing.T) {
+			l, g := newLedger(t)
+			sent := 0
+			l.send = func(context.Context, string, *transport.Bill) bool {
+				sent++
+				return sent > refusals
+			}
+			id := bucket.ID{Hi: 1}
+			l.Add(3, id, g, 5, nil)
+			paid := l.Flush(t.Context(), 3, id, g, l.cl.Elapsed()+time.Second)
+			if owes := l.Owes(3, id, g); paid != want || owes == want {
+				t.Errorf("%d refusals: paid is %v, and Owes reports %v", refusals, paid, owes)
+			}
+		})
+	}
+}
