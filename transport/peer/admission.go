@@ -12,8 +12,8 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// helloTimeout is how long a connection may take to open a stream and send a valid hello. Nodes do
-// so at once.
+// helloTimeout is how long a connection may take to open a stream and send a valid hello. No step has
+// a shorter timeout, or nodes that are starved of CPU would spend it on handshakes that never finish.
 const helloTimeout = 10 * time.Second
 
 var errTooManyPending = fmt.Errorf("%w: too many unauthenticated connections", transport.ErrRefused)
@@ -32,25 +32,31 @@ type pendingAddr struct {
 	conn *pendingConn
 }
 
-// admit asks Config.Enter whether to accept a connection, and starts its timeout. It returns raw
-// itself if Enter is nil.
+// admit asks Config.Enter whether to accept a connection, and starts its timeout.
 func (n *Network) admit(raw net.Conn) (net.Conn, error) {
 	if n.cfg.Enter == nil {
-		return raw, nil
+		return newPendingConn(n.admitting, raw, func() {}), nil
 	}
 	release, ok := n.cfg.Enter(raw.RemoteAddr())
 	if !ok {
 		return nil, errTooManyPending
 	}
-	timeout, cancel := context.WithTimeout(context.Background(), helloTimeout)
-	stop := context.AfterFunc(timeout, func() { raw.Close() })
+	timeout, cancel := context.WithTimeout(n.admitting, helloTimeout)
+	return newPendingConn(timeout, raw, func() {
+		cancel()
+		release()
+	}), nil
+}
+
+// newPendingConn returns a connection that closes when ctx ends, unless it is released before.
+func newPendingConn(ctx context.Context, raw net.Conn, release func()) *pendingConn {
+	stop := context.AfterFunc(ctx, func() { raw.Close() })
 	s := &pendingConn{Conn: raw, release: sync.OnceFunc(func() {
 		stop()
-		cancel()
 		release()
 	})}
 	s.addr = pendingAddr{raw.RemoteAddr(), s}
-	return s, nil
+	return s
 }
 
 // Close implements net.Conn.

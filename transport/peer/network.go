@@ -59,6 +59,9 @@ type Network struct {
 
 	refusals atomic.Uint64 // connections refused before their hello
 
+	admitting     context.Context // its end closes the connections that have sent no hello
+	stopAdmitting context.CancelFunc
+
 	mu     sync.Mutex
 	peers  map[*conn]struct{}
 	closed bool
@@ -74,7 +77,9 @@ func New(cfg Config) *Network {
 	if len(cfg.Keys.Secrets) == 0 {
 		cfg.Keys.Secrets = [][]byte{cfg.Secret}
 	}
-	return &Network{cfg: cfg, peers: make(map[*conn]struct{})}
+	n := &Network{cfg: cfg, peers: make(map[*conn]struct{})}
+	n.admitting, n.stopAdmitting = context.WithCancel(context.Background())
+	return n
 }
 
 // SetKeys replaces the keys for new connections. Open connections are not affected.
@@ -104,8 +109,6 @@ const (
 	method      = "/" + serviceName + "/Stream"
 	// maxMessage is the largest frame plus some headroom.
 	maxMessage = transport.MaxFrameBytes + 1024
-	// handshakeTimeout is how long a client may take to authenticate a stream.
-	handshakeTimeout = 5 * time.Second
 	// maxStreams is per connection; a peer opens two.
 	maxStreams = 16
 )
@@ -124,8 +127,7 @@ func (n *Network) Listen(h transport.Handler) (string, error) {
 	n.server = grpc.NewServer(
 		grpc.Creds(serverCreds{n}),
 		grpc.WaitForHandlers(true),
-		// A client that connects and sends nothing can delay Close for this long.
-		grpc.ConnectionTimeout(2*time.Second),
+		grpc.ConnectionTimeout(helloTimeout),
 		grpc.MaxRecvMsgSize(maxMessage),
 		grpc.ReadBufferSize(n.trust.Load().readBuffer()),
 		grpc.MaxConcurrentStreams(maxStreams),
@@ -186,7 +188,7 @@ func (n *Network) accept(st *stream, info credentials.AuthInfo) (transport.Hello
 		from, err := transport.AcceptAny(st, own, secrets)
 		done <- result{from, err}
 	}()
-	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), helloTimeout)
 	defer cancel()
 	select {
 	case r := <-done:
@@ -307,6 +309,7 @@ func (n *Network) Close() error {
 		c.Close()
 	}
 	if n.server != nil {
+		n.stopAdmitting() // Stop would wait for the timeout of each silent connection
 		n.server.Stop()
 	}
 	n.done.Wait()
