@@ -131,8 +131,21 @@ func (r *Round) Stopped() bool {
 	return r.stopped
 }
 
-// Record records an answer that is about e alone.
-func (r *Round) Record(e meter.Event, a Answer) {
+// Record records an answer that is about e alone. Concurrent requests need Try instead.
+func (r *Round) Record(e meter.Event, a Answer) { r.Try(e, func() Answer { return a }) }
+
+// Try calls post, and records its answer about e. Events that are accepted meanwhile prove nothing against e:
+// the receiver may have recovered after it rejected e.
+func (r *Round) Try(e meter.Event, post func() Answer) Answer {
+	r.mu.Lock()
+	acceptedBefore := r.state.accepted
+	r.mu.Unlock()
+	a := post()
+	r.record(e, a, acceptedBefore)
+	return a
+}
+
+func (r *Round) record(e meter.Event, a Answer, acceptedBefore uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.state
@@ -144,10 +157,11 @@ func (r *Round) Record(e meter.Event, a Answer) {
 	if !known {
 		sus.accepted = r.acceptedAtStart
 	}
-	if s.accepted > sus.accepted && a.Kind != Postponed {
+	if acceptedBefore > sus.accepted && a.Kind != Postponed {
 		sus.strikes++
 	}
-	sus.tries, sus.accepted = sus.tries+1, s.accepted
+	sus.tries++
+	sus.accepted = acceptedBefore
 	switch {
 	case a.Kind == Accepted:
 		s.accepted++

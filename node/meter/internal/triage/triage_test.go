@@ -57,3 +57,23 @@ func TestPostponedBatchesShrink(t *testing.T) {
 		t.Errorf("%d of %d events were accepted, want all but one", accepted, len(events))
 	}
 }
+
+// A rejection arrives after the acceptance of a concurrent request. Only a second try shows who is at fault.
+func TestOvertakenRejectionIsRetried(t *testing.T) {
+	rejected := Answer{Kind: Invalid, Err: errors.New("status 400")}
+	for wantRefused, second := range []Answer{{Kind: Accepted}, rejected} {
+		var s State
+		refused, err := s.Send(nil, []meter.Event{{ID: "slow"}, {ID: "fast"}}, 3, func(r *Round, events []meter.Event) {
+			r.Try(events[0], func() Answer {
+				if len(events) == 1 {
+					return second
+				}
+				r.Record(events[1], Answer{Kind: Accepted})
+				return rejected
+			})
+		})
+		if err != nil || len(refused) != wantRefused {
+			t.Errorf("second answer %v: refused %v, %v", second, refused, err)
+		}
+	}
+}
