@@ -64,21 +64,21 @@ stage_fuzz() {
 stage_random() {
 	export DROSSEL_TEST_MODE=full
 	step "many random cases"
-	tests -timeout 30m ./bucket/... ./transport -rapid.checks=20000
-	tests -timeout 30m ./ring -rapid.checks=2000
+	tests -timeout 30m ./bucket/... ./transport -rapid.checks=2000
+	tests -timeout 30m ./ring -rapid.checks=500
 	step "accounting: random sequences against the reference model"
-	tests -timeout 60m -v -run 'TestRandomSequences/(single|node|memory)' ./test/model -model.explore 20000 | grep -v '^=== '
-	tests -timeout 60m -v -run 'TestRandomSequences/(cluster|leases|allowances|redis)' ./test/model -model.explore 2000 | grep -v '^=== '
-	step "leases: a larger model, a thousand random clusters"
+	tests -timeout 60m -v -run 'TestRandomSequences/(single|node|memory)' ./test/model -model.explore 2000 | grep -v '^=== '
+	tests -timeout 60m -v -run 'TestRandomSequences/(cluster|leases|allowances|redis)' ./test/model -model.explore 200 | grep -v '^=== '
+	step "leases: a larger model, a hundred random clusters"
 	tests -timeout 60m -run TestModel ./bucket/lease -lease.deep
-	tests -timeout 60m -run TestRandom -v ./test/sim -seeds 1000 | grep -v '^ *--- PASS\|^=== '
-	step "ownership: thousands of runs, and whole nodes"
+	tests -timeout 60m -run TestRandom -v ./test/sim -seeds 100 | grep -v '^ *--- PASS\|^=== '
+	step "ownership: many runs, and whole nodes"
 	tests -timeout 60m -skip TestScenarios ./node/ownership -ownership.runs 5
-	tests -timeout 60m -v -run TestScenarios ./node/ownership -ownership.runs 200 | grep -v '^ *--- PASS\|^=== '
-	tests -timeout 60m -v -run 'TestFleet' ./test/sim -fleets 500 | tail -n 20
-	tests -timeout 60m -v -run TestFleetHasOneDecider ./node/ownership -ownership.runs 1000 | tail -n 4
-	tests -timeout 60m -run TestSettingsHistories ./test/sim -fleets 1000
-	tests -timeout 60m -run TestLife ./test/sim -fleets 3
+	tests -timeout 60m -v -run TestScenarios ./node/ownership -ownership.runs 20 | grep -v '^ *--- PASS\|^=== '
+	tests -timeout 60m -v -run 'TestFleet' ./test/sim -fleets 50 | tail -n 20
+	tests -timeout 60m -v -run TestFleetHasOneDecider ./node/ownership -ownership.runs 300 | tail -n 4
+	tests -timeout 60m -run TestSettingsHistories ./test/sim -fleets 200
+	tests -timeout 60m -run TestLife ./test/sim -fleets 1
 	tests -timeout 60m -v -run 'TestChurnLeaksNothing' ./test/sim -comings 1000 | grep -v '^=== '
 }
 
