@@ -54,7 +54,7 @@ func (c serverCreds) handshake(raw net.Conn) (net.Conn, credentials.AuthInfo, er
 	}
 	conn := &peekedConn{Conn: raw, peeked: first}
 	if first[0] == tlsHandshakeRecord {
-		secured, info, err := credentials.NewTLS(t.serverConfig()).ServerHandshake(conn)
+		secured, info, err := c.n.handshakes.handshake(credentials.NewTLS(t.serverConfig()), conn)
 		if err != nil {
 			c.n.logRefusal(raw.RemoteAddr(), err)
 		}

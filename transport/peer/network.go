@@ -57,7 +57,8 @@ type Network struct {
 	server *grpc.Server
 	trust  atomic.Pointer[trust]
 
-	refusals atomic.Uint64 // connections refused before their hello
+	refusals   atomic.Uint64 // connections refused before their hello
+	handshakes throttle
 
 	admitting     context.Context // its end closes the connections that have sent no hello
 	stopAdmitting context.CancelFunc
@@ -77,7 +78,7 @@ func New(cfg Config) *Network {
 	if len(cfg.Keys.Secrets) == 0 {
 		cfg.Keys.Secrets = [][]byte{cfg.Secret}
 	}
-	n := &Network{cfg: cfg, peers: make(map[*conn]struct{})}
+	n := &Network{cfg: cfg, handshakes: newThrottle(), peers: make(map[*conn]struct{})}
 	n.admitting, n.stopAdmitting = context.WithCancel(context.Background())
 	return n
 }
