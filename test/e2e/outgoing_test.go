@@ -171,6 +171,8 @@ func TestOutgoingCallsAtFullRate(t *testing.T) {
 	machine.Exhaustive(t)
 	nodes := command{swift: true}.cluster(t, 3)
 	workers := startOutgoingWorkers(t, nodes, 20)
+	// A worker's first call loads its HTTP client, which can take longer than the documented margin of 70 ms.
+	new(partnerAPI).receive(t, workers, 1, func() {})
 	p := new(partnerAPI)
 	p.receive(t, workers, 30, func() {
 		for i, d := range nodes { // so also the owners of both buckets
