@@ -43,7 +43,7 @@ func grammarWords(t *testing.T) (words []string) {
 		t.Fatal(err)
 	}
 	for _, name := range files {
-		if strings.HasSuffix(name, "_test.go") || name == "stored.go" { // which reads no files
+		if strings.HasSuffix(name, "_test.go") || name == "stored.go" || name == "readstored.go" { // which read no files
 			continue
 		}
 		source, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)

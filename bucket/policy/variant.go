@@ -3,10 +3,8 @@ package policy
 import (
 	"cmp"
 	"fmt"
-	"iter"
 	"maps"
 	"slices"
-	"strings"
 )
 
 // A variant is a copy of a policy with the limits that some requests get: the policy's own, a
@@ -50,76 +48,6 @@ func limitsOf(policy string, plans map[string]Plan) (all []Limit) {
 		}
 	}
 	return all
-}
-
-// planDefects validates a variant's limits.
-func (p *Policy) planDefects() []defect {
-	ds := append(p.limitDefects(), p.banLimitDefects()...)
-	if p.Unlimited {
-		return ds
-	}
-	for _, text := range p.sampleProblems() {
-		ds = append(ds, defect{"limits", -1, text})
-	}
-	for _, text := range p.weightProblems() {
-		if !strings.Contains(text, noSuchUnit) { // a tier need not have a limit for the weighted unit
-			ds = append(ds, defect{"limits", -1, text})
-		}
-	}
-	return ds
-}
-
-// overridesProblem describes what is wrong with the keys of p.Overrides, or returns "".
-func (p *Policy) overridesProblem(attrs map[string]Attribute) string {
-	if len(p.Overrides) == 0 {
-		return ""
-	}
-	if len(p.Key) == 0 {
-		return "overrides: the policy has no key: remove them"
-	}
-	parts := parseKeyParts(p.Key, attrs)
-	for _, part := range parts {
-		for i, name := range part.names {
-			if part.attrs[i].Hash {
-				return fmt.Sprintf("overrides: values of %s are secrets and must not appear here: use tiers", quoted(name))
-			}
-		}
-	}
-	seen := map[string]string{}
-	for _, text := range slices.Sorted(maps.Keys(p.Overrides)) {
-		key, problem := canonicalOverrideKey(parts, text)
-		if problem != "" {
-			return "overrides: " + problem
-		}
-		if other, duplicate := seen[key]; duplicate {
-			return fmt.Sprintf("overrides: %s and %s are the same key: remove one", quoted(other), quoted(text))
-		}
-		seen[key] = text
-	}
-	return ""
-}
-
-// canonicalOverrideKey converts the key of an override to the form that KeyText returns, masking
-// addresses. If the key is invalid, problem describes why.
-func canonicalOverrideKey(parts []keyPart, text string) (key, problem string) {
-	if strings.Contains(text, `"`) { // already quoted as by KeyText
-		return text, ""
-	}
-	values := strings.Split(text, "|")
-	if len(values) != len(parts) {
-		return "", fmt.Sprintf("%s has %d parts, but the key has %d: separate the parts with |, and quote a part "+
-			"that contains one: '\"a|b\"'", quoted(text), len(values), len(parts))
-	}
-	for i, value := range values {
-		if kind := parts[i].attrs[0]; kind.isAddress() {
-			b, err := kind.appendAddress(nil, value)
-			if err != nil {
-				return "", fmt.Sprintf("%s: %v", quoted(text), err)
-			}
-			values[i] = string(b)
-		}
-	}
-	return strings.Join(values, "|"), ""
 }
 
 // prepare compiles the policy and builds its variants. known lists the set's units, and order its
@@ -352,77 +280,3 @@ func (p *Policy) Enforced() *Policy { return p.enforcedRates }
 // Shadowed is like Enforced for rate limits and quotas in shadow mode. The part has its own key
 // space.
 func (p *Policy) Shadowed() *Policy { return p.shadowRates }
-
-// For returns the variant that applies to the request. p must belong to a Set. It does not
-// allocate, except to look up an override for a key with several parts.
-func (p *Policy) For(req *Request) *Policy {
-	v := p
-	if p.overrides != nil && p.usesFirstAlternatives(req) {
-		if override := p.overrides[p.overrideKey(req)]; override != nil {
-			v = override
-		}
-	}
-	if v.tiers != nil {
-		if tier := v.tiers[p.value(req, TierAttribute)]; tier != nil {
-			return tier
-		}
-	}
-	return v
-}
-
-// usesFirstAlternatives reports whether every part of the key comes from its first alternative.
-// Overrides apply only then: with the key "user|device", a device must not get the override of a
-// user with the same name.
-func (p *Policy) usesFirstAlternatives(req *Request) bool {
-	for i := range p.parts {
-		if _, alt := p.keyValue(req, i); alt > 0 {
-			return false
-		}
-	}
-	return true
-}
-
-// overrideKey is like KeyText, but does not allocate for a plain key with one part.
-func (p *Policy) overrideKey(req *Request) string {
-	if len(p.parts) == 1 && !p.parts[0].address {
-		if v, _ := p.keyValue(req, 0); isPlainText(v) {
-			return v
-		}
-	}
-	return p.KeyText(req)
-}
-
-// Selectors returns the values that select a request's variant: its key in Overrides, and its tier.
-// The policy need not have an entry for either. The key is empty if no entry can match. p must
-// belong to a Set, and may be a variant.
-func (p *Policy) Selectors(req *Request) (key, tier string) {
-	if !p.HasSecret() && p.usesFirstAlternatives(req) {
-		key = p.overrideKey(req)
-	}
-	return key, p.value(req, TierAttribute)
-}
-
-// Select is like For, but takes the results of Selectors.
-func (p *Policy) Select(key, tier string) *Policy {
-	v := p
-	if override := p.overrides[key]; override != nil {
-		v = override
-	}
-	if tiered := v.tiers[tier]; tiered != nil {
-		return tiered
-	}
-	return v
-}
-
-// SelectorValues yields all keys and tiers that select a variant. p must belong to a Set.
-func (p *Policy) SelectorValues() iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for _, variants := range [...]map[string]*Policy{p.overrides, p.tiers} {
-			for value := range variants {
-				if !yield(value) {
-					return
-				}
-			}
-		}
-	}
-}

@@ -1,0 +1,283 @@
+package policy
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// stored reads an override into the empty variant v. It returns the InFlight part of the result if
+// v.inFlight is set, and otherwise the Enforced part.
+func (r *reader) stored(n *yaml.Node, p, v, base *Policy) *Policy {
+	m := r.mapping(n, "", storedGrammar)
+	if m == nil {
+		return nil
+	}
+	tier := m.values["tier"]
+	limits := m.values["limits"]
+	unlimited := m.values["unlimited"]
+	keep := m.values[keepOthers]
+	switch {
+	case keep != nil && limits == nil && tier == nil:
+		r.errorf(keep, "%s requires limits or a tier: remove it", keepOthers)
+		return nil
+	case keep != nil && tier != nil && r.purpose == toSetWhole:
+		r.errorf(keep, "%s cannot be combined with a tier yet: remove it. With a tier it %s", keepOthers, needsFinalizing)
+		return nil
+	case len(m.values) == 0 || len(m.values) > 1 && unlimited != nil:
+		if len(m.suggested) == 0 {
+			r.errorf(n, "want %s", wantStored)
+		}
+		return nil
+	case unlimited != nil:
+		if !r.boolean(unlimited, "unlimited: ") {
+			r.errorf(unlimited, "unlimited: want true, or remove the field")
+		}
+		return nil
+	}
+	keeps := tier == nil && limits.Kind == yaml.MappingNode
+	if keep != nil {
+		keeps = r.boolean(keep, keepOthers+": ")
+	}
+	var others *Policy // supplies the limits that the list omits
+	if keeps {
+		others = base
+	}
+	if tier != nil {
+		others = r.storedTier(tier, p, others, v.inFlight)
+	}
+	if limits == nil {
+		return others
+	}
+	return r.storedLimits(limits, p, v, others, keeps || tier != nil)
+}
+
+// storedTier returns the Enforced or InFlight part of the tier that n names. If kept includes an
+// override from the policy file, that override still applies to the limits that the tier does not
+// name.
+func (r *reader) storedTier(n *yaml.Node, p, kept *Policy, inFlight bool) *Policy {
+	if !r.expect(n, yaml.ScalarNode, "tier: ", "the name of a tier") {
+		return nil
+	}
+	switch v, plan := p.tiers[n.Value], p.Tiers[n.Value]; {
+	case v == nil:
+	case kept != nil && kept.fileOverride != nil && plan.isLayer():
+		both := kept.fileOverride.withPlan(plan)
+		both.variant, both.label = v.variant, v.label
+		return both.part(p.union(false, inFlight), false, inFlight)
+	case inFlight:
+		return v.InFlight()
+	default:
+		return v.Enforced()
+	}
+	names := make([]string, 0, len(p.tiers))
+	for name := range p.tiers {
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	switch near := nearest(n.Value, names); {
+	case len(names) == 0:
+		r.errorf(n, "tier %s: policy %s has no tiers", quoted(n.Value), quoted(p.Name))
+	case len(near) > 0:
+		r.errorf(n, "unknown tier %s: did you mean %s?", quoted(n.Value), strings.Join(near, " or "))
+	default:
+		r.errorf(n, "unknown tier %s: policy %s has %s", quoted(n.Value), quoted(p.Name), listed(names))
+	}
+	return nil
+}
+
+// storedLimits reads the limits of an override into v. If layered is set, they are applied on top
+// of others, which is nil if nothing else limits the key.
+func (r *reader) storedLimits(n *yaml.Node, p, v, others *Policy, layered bool) *Policy {
+	if p.namesLearned(n) {
+		r.errorf(n, "limits: policy %s learns its concurrency limit, which can't be overridden per key: "+
+			"change protect in the policy", quoted(p.Name))
+		return nil
+	}
+	mustFit := r.purpose != toApply || n.Kind == yaml.MappingNode
+	n = r.storedList(n, p)
+	if n == nil || !r.expect(n, yaml.SequenceNode, "limits: ", "a list of limits, such as [{rate: 10/min}]") {
+		return nil
+	}
+	union := p.allEnforced()
+	nodes := map[fieldRef]*yaml.Node{{"limits", -1}: n}
+	for i, name := range p.storedNames(n) {
+		where := fmt.Sprintf("limit %d: ", i+1)
+		node, partial := r.cutPartial(n.Content[i], where)
+		if r.purpose == toSetWhole && field(n.Content[i], partialField) != nil {
+			r.errorf(node, "%s%s %s", where, partialField, needsFinalizing)
+		}
+		at := slices.IndexFunc(union, func(l Limit) bool { return l.Name == name })
+		if at < 0 && partial && layered && !mustFit {
+			continue // the policy no longer has this limit
+		}
+		if at < 0 && name == p.Name && field(node, "name") == nil && len(union) > 1 {
+			r.errorf(node, "%spolicy %s has several limits: name one of them: %s",
+				where, quoted(p.Name), listed(namesOf(union)))
+			continue
+		}
+		if at < 0 {
+			r.errorf(node, "%s%s: policy %s has no limit of that name: want %s, or add it to the policy first",
+				where, quoted(name), quoted(p.Name), listed(namesOf(union)))
+			continue
+		}
+		if union[at].Credits || field(node, creditsField) != nil {
+			if r.purpose != toApply { // else it was stored for a former rate or quota of that name
+				r.errorf(node, "%s%s", where, creditsAreFixed)
+			}
+			continue
+		}
+		// Complete a partial limit from the layer below it, or else from the policy's limit.
+		base := &union[at]
+		switch below := others.enforcedLimit(name); {
+		case !partial:
+		case !layered, mustFit && !r.fitsAnyVariant(node, p, name): // it has to fit the policy's own limit
+			node = r.completed(node, base)
+		case below == nil && !hasAmount(node):
+			continue // there is no limit to change, and not enough fields to add one
+		default:
+			base = cmp.Or(below, base)
+			if node = r.layer(node, base); node == nil {
+				continue
+			}
+		}
+		l, b, ok := r.limit(node, where, behaviour{}, base)
+		if !ok {
+			continue
+		}
+		l.Name = name
+		if b.shadow {
+			r.errorf(node, "%sshadow: an override cannot set shadow mode: remove it", where)
+		}
+		if !slices.ContainsFunc(union, func(u Limit) bool { return u.Name == name && u.InFlight == l.InFlight }) {
+			original := (&Policy{Limits: union, priced: p.priced}).LimitText(at)
+			r.errorf(node, "%s%s is %s in policy %s: an override cannot switch between a rate and in_flight",
+				where, quoted(name), original, quoted(p.Name))
+		}
+		if b.consistency == Strict {
+			r.errorf(node, "%sconsistency: the policy is not strict, so an override can't be: remove it", where)
+		}
+		if b.sampleNode != nil {
+			r.errorf(b.sampleNode, "%ssample: a key with an override is never sampled: remove it", where)
+		}
+		nodes[fieldRef{"limits", len(v.Limits)}] = node
+		v.Limits = append(v.Limits, l)
+	}
+	if len(r.err.Problems) > 0 {
+		return nil
+	}
+	v.Sample, v.Protect = 0, nil // clear Protect, so that an empty list is still an error
+	if len(v.Limits) > 0 || len(n.Content) == 0 {
+		r.reportDefects(v.planDefects(), "", nodes)
+	}
+	if len(r.err.Problems) > 0 {
+		return nil
+	}
+	v.Protect = p.Protect
+	if i := p.CreditLimit(); i >= 0 && !layered { // a list does not make requests free
+		v.Limits = append(v.Limits, p.Limits[i])
+	}
+	if others != nil { // add the limits that the list omits
+		for i, l := range others.Limits {
+			if !others.Lacks(i) && !slices.Contains(namesOf(v.Limits), l.Name) {
+				v.Limits = append(v.Limits, l)
+			}
+		}
+	}
+	return v.part(p.union(false, v.inFlight), false, v.inFlight)
+}
+
+// namesLearned reports whether an override's limits try to change the learned limit.
+func (p *Policy) namesLearned(limits *yaml.Node) bool {
+	if p.Protect == nil {
+		return false
+	}
+	return len(p.allEnforced()) == 0 || field(limits, learnedName) != nil || field(limits, inFlightField) != nil ||
+		slices.ContainsFunc(limits.Content, func(l *yaml.Node) bool { return field(l, inFlightField) != nil })
+}
+
+// storedList returns an override's limits as a list, expanding a map if necessary. It returns nil
+// after an error.
+func (r *reader) storedList(n *yaml.Node, p *Policy) *yaml.Node {
+	switch {
+	case n.Kind != yaml.MappingNode:
+		return n
+	case len(n.Content) == 0:
+		r.errorf(n, "limits: empty, %s", wantLimitMap)
+		return nil
+	}
+	own := slices.DeleteFunc(slices.Clone(p.Limits), func(l Limit) bool { return l.Shadow || l.Learned })
+	list, bases := r.expandMap(n, "limits: ", own, p.allEnforced())
+	for i, base := range bases {
+		if base == nil && list.Content[i] != nil {
+			r.errorf(list.Content[i], "limits: policy %s has no limit %s: want %s, or add it to the policy first",
+				quoted(p.Name), quoted(n.Content[2*i].Value), listed(namesOf(p.allEnforced())))
+		}
+	}
+	if slices.Contains(list.Content, nil) || slices.Contains(bases, nil) {
+		return nil
+	}
+	return list
+}
+
+// storedNames returns the names of the limits in an override's list. Unnamed limits get the same
+// default names as in a policy. If a single unnamed limit's default name does not exist and the
+// policy has only one limit, it gets that limit's name.
+func (p *Policy) storedNames(list *yaml.Node) []string {
+	limits := make([]Limit, len(list.Content))
+	for i, node := range list.Content {
+		if name := field(node, "name"); name != nil {
+			limits[i].Name = name.Value
+		}
+	}
+	names := namesOf(namedLimits(p.Name, limits))
+	if len(names) == 1 && limits[0].Name == "" && !slices.Contains(namesOf(p.allEnforced()), names[0]) {
+		if only := p.enforcedNames(); len(only) == 1 {
+			return only
+		}
+	}
+	return names
+}
+
+// enforcedNames returns the names of the policy's own enforced limits, ignoring tiers and
+// overrides.
+func (p *Policy) enforcedNames() (names []string) {
+	for _, l := range p.Limits {
+		if !l.Shadow && !l.Learned {
+			names = append(names, l.Name)
+		}
+	}
+	return names
+}
+
+func namesOf(limits []Limit) (names []string) {
+	for _, l := range limits {
+		names = append(names, l.Name)
+	}
+	return names
+}
+
+// inherit returns b with the settings of l, as the defaults for a limit that replaces l.
+func (b behaviour) inherit(l *Limit) behaviour {
+	b.consistency = l.Consistency
+	b.onUnreachable = l.OnUnreachable
+	b.onOwnerLoss = l.OwnerLoss
+	b.durable, b.shadow = l.Durable, l.Shadow
+	return b
+}
+
+// field returns the value of a field of a mapping, or nil.
+func field(n *yaml.Node, name string) *yaml.Node {
+	if n.Kind != yaml.MappingNode {
+		return nil
+	}
+	for i := 0; i+1 < len(n.Content); i += 2 {
+		if n.Content[i].Value == name {
+			return n.Content[i+1]
+		}
+	}
+	return nil
+}
