@@ -12,7 +12,8 @@ import (
 // its first. It expires one window after the end of that interval. So no interval of the window's
 // length exceeds the limit, and a token expires at most a sixteenth of the window late. A client
 // that is always at the limit gets at least 16/17 of it in the long run. A key has at most 17
-// entries, regardless of its limit.
+// entries, regardless of its limit. Encoding ends the newest interval early, which is still after
+// its last admission.
 
 // entriesInWindow is the number of intervals into which a large window is divided.
 const entriesInWindow = 16

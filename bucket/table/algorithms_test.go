@@ -91,6 +91,7 @@ func TestEveryAlgorithm(t *testing.T) {
 				tb.Open(0, 2)
 				for _, m := range model {
 					m.Refill(now, 0)
+					endIntervals(rt, m, now)
 				}
 			case 2: // whole
 				tb.Close(0)
@@ -151,6 +152,17 @@ func TestEveryAlgorithm(t *testing.T) {
 			rt.Fatalf("%d groups are left, want %d", st.Groups, len(model))
 		}
 	})
+}
+
+// endIntervals ends the current interval of each large sliding window, as an export does.
+func endIntervals(t *rapid.T, m *bucket.Group, now bucket.Instant) {
+	for i, l := range m.Limits {
+		if l.IsLogged() && l.Burst > bucket.MaxLogged {
+			if _, err := m.ReadState(m.AppendState(nil, i, now), i, now); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
 }
 
 // forgetNew forgets what a table does not keep.
