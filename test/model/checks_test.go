@@ -99,13 +99,16 @@ func (s batch) run(r *runner) {
 // checked runs a check in the model, and compares the answer that the product has given.
 func (r *runner) checked(label int, req Request, got policy.Decision, err error) {
 	r.followLeases(got)
-	r.allowUnremembered("check", &req, &got)
+	if r.allowUnremembered("check", req, &got) {
+		req.ID = ""
+	}
 	r.noteVerdict(got)
 	want := r.model.Check(req)
 	if r.seq.Config.Policies[0].After && want.Allowed {
 		want = anyLimit(want)
 	}
 	r.compare(got, err, want)
+	r.noteRequested(want)
 	if want.Allowed && r.seq.RunningClock && len(r.history.current.split(req)) > 1 {
 		r.commits = append(r.commits, commit{r.model.now, want.Limits})
 	}
@@ -114,14 +117,16 @@ func (r *runner) checked(label int, req Request, got policy.Decision, err error)
 	}
 }
 
-// allowUnremembered drops a new request ID that the product has declined to remember. It may do that
-// once its memory is full, if it marks the answer.
-func (r *runner) allowUnremembered(operation string, req *Request, got *policy.Decision) {
-	identified, _ := r.model.identify(*req)
+// allowUnremembered reports whether the product has declined to remember a new request ID. It may do that
+// once its memory is full, if it marks the answer. The mark is removed.
+func (r *runner) allowUnremembered(operation string, req Request, got *policy.Decision) bool {
+	identified, _ := r.model.identify(req)
 	_, known := r.model.admitted[r.model.requestID(operation, identified)]
-	if r.flooded && got.Degraded && req.ID != "" && !known {
-		req.ID, got.Degraded = "", false
+	if !r.flooded || !got.Degraded || req.ID == "" || known {
+		return false
 	}
+	got.Degraded = false
+	return true
 }
 
 func (s refund) run(r *runner) {
@@ -141,7 +146,8 @@ func (s refund) run(r *runner) {
 	asked := productRequest(req)
 	asked.Refund, asked.Ago = true, ago
 	got, err := r.product.via(s.Via).Check(r.ctx, asked)
-	if r.allowUnremembered("refund", &req, &got); req.ID == "" {
+	req.Unremembered = r.allowUnremembered("refund", req, &got)
+	if req.Unremembered {
 		c.refundID = ""
 	}
 	r.noteVerdict(got)

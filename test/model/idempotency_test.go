@@ -32,6 +32,12 @@ func TestFullMemoryForIDs(t *testing.T) {
 	replay(t, on(onNode, userPolicy(tokenQuota("a", 100)), checkWithID, flood{}, checkWithID))
 }
 
+// The bill cannot tell the second refund from a retry of the first.
+func TestUnrememberedRefundIsBilledOnce(t *testing.T) {
+	config := with(userPolicy(tokenQuota("a", 100)), func(p *Policy) { p.Billed = true })
+	replay(t, on(onNode, config, flood{}, checkWithID, refund{Of: 1, WithID: true}, checkWithID, refund{Of: 1, WithID: true}))
+}
+
 func TestRepeatAfterNewLimit(t *testing.T) {
 	for _, target := range []target{onSingle, onMemory, onRedis} {
 		t.Run(string(target), func(t *testing.T) {

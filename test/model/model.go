@@ -69,6 +69,7 @@ type Request struct {
 	BillingDay        int
 	Requests, Tokens  int64 // the stated costs; Requests defaults to 1
 	Exempt            bool
+	Unremembered      bool // of a refund: the limits have no memory for its ID, so only the bill knows it
 }
 
 // An Answer is the result of an operation.
@@ -274,8 +275,13 @@ func (m *Model) Refund(r Request, ago, uptime time.Duration) Answer {
 			}
 		}
 	}
-	m.remember("refund", r, admission{})
-	m.book(configs[0], r, -1, false)
+	if !r.Unremembered {
+		m.remember("refund", r, admission{})
+	}
+	if _, billed := m.admitted[m.requestID("billed refund", r)]; !billed {
+		m.remember("billed refund", r, admission{})
+		m.book(configs[0], r, -1, false)
+	}
 	return Answer{Allowed: true, Limits: demands}
 }
 

@@ -32,6 +32,7 @@ func (s reserve) run(r *runner) {
 		reserve = r.model.Attempt
 	}
 	res, want := reserve(req, ReserveOptions{Life: life, Begin: s.Begin})
+	r.noteRequested(want)
 	if r.compare(got.Decision, err, want); !want.Allowed {
 		return
 	}

@@ -18,8 +18,7 @@ const nearlyUsed = 90
 
 // reached returns the notifications for a usage of a limit, in its current window. If denied is set, a request
 // that the quota could admit in another period does not fit.
-func (m *Model) reached(id limitID, percents []int64, used int64, denied bool) (all []Notification) {
-	l := m.usage[id][0].limit
+func (m *Model) reached(id limitID, l Limit, percents []int64, used int64, denied bool) (all []Notification) {
 	if denied && 100*used >= nearlyUsed*l.capacity() {
 		used = max(used, l.capacity())
 	}

@@ -29,6 +29,7 @@ func (s sequence) withThresholds(text string) string {
 type notifications struct {
 	receiver  receiver.Webhook
 	may, must map[Notification]bool
+	requested map[limitID]Limit // by the latest check or reservation of a strict limit
 	anyDenial bool
 	anyChange bool // of limits, after which a settlement may not know of a quota
 }
@@ -43,6 +44,21 @@ func (p *product) openWebhook(pr *process) (*webhook.Sender, error) {
 	return webhook.Open(cfg)
 }
 
+// noteRequested records the limits of a request. Redis does not store them, so a node compares the usage with
+// those of its latest request, even after a look or a settlement with another tier.
+func (r *runner) noteRequested(a Answer) {
+	n := &r.product.notifications
+	if r.product.strict == nil {
+		return
+	}
+	if n.requested == nil {
+		n.requested = map[limitID]Limit{}
+	}
+	for _, d := range a.Limits {
+		n.requested[d.id] = d.limit
+	}
+}
+
 // allowNotifications notes the events that the usage justifies now.
 func (r *runner) allowNotifications() {
 	n := &r.product.notifications
@@ -52,10 +68,22 @@ func (r *runner) allowNotifications() {
 	if n.anyDenial = n.anyDenial || r.denied; n.may == nil {
 		n.may, n.must = map[Notification]bool{}, map[Notification]bool{}
 	}
-	for id := range r.model.usage {
-		_, most := r.model.finalUsage(id, r.product.clock.time())
-		for _, e := range r.model.reached(id, percents, most, n.anyDenial) {
+	allow := func(id limitID, l Limit, used int64) {
+		for _, e := range r.model.reached(id, l, percents, used, n.anyDenial) {
 			n.may[e] = true
+		}
+	}
+	for id, counters := range r.model.usage {
+		_, most := r.model.finalUsage(id, r.product.clock.time())
+		allow(id, counters[0].limit, most)
+		requested, ok := n.requested[id]
+		for i, c := range counters {
+			if i > 0 {
+				most = ceil(c.most)
+			}
+			if ok && c.limit.sameWindow(requested) {
+				allow(id, requested, most)
+			}
 		}
 	}
 }
@@ -89,9 +117,12 @@ func (r *runner) awaitNotifications(s step) {
 	demands := r.model.demands(parts, false)
 	due := func() (all []Notification) {
 		for _, d := range demands {
+			if requested, ok := n.requested[d.id]; ok && requested != d.limit {
+				continue
+			}
 			least, _ := r.model.finalUsage(d.id, r.model.now)
 			denied := mayDeny && len(demands) == 1 && least+d.cost > d.limit.capacity() && d.cost <= d.limit.capacity()
-			all = append(all, r.model.reached(d.id, percents, least, denied)...)
+			all = append(all, r.model.reached(d.id, r.model.usage[d.id][0].limit, percents, least, denied)...)
 		}
 		return all
 	}
@@ -153,6 +184,15 @@ func TestThresholdsAfterRestartAndExport(t *testing.T) {
 	replay(t, sequence{Target: onNode, Notify: true, Config: userPolicy(tokenQuota("a", 100)), Steps: []step{
 		pass{time.Minute}, tokens(50), restart{}, tokens(1), restart{Export: true}, tokens(49),
 	}})
+}
+
+func TestSettlementAfterRequestWithOtherTier(t *testing.T) {
+	for _, target := range []target{onNode, onMemory} {
+		config := withProTier(userPolicy(tokenQuota("a", 100)), "50/month")
+		replay(t, sequence{Target: target, Notify: true, Config: config, Steps: []step{
+			reserveTen, reserve{Label: 2, User: "ann", Tier: "pro", Tokens: 150}, settle{Of: 1, Tokens: 40},
+		}})
+	}
 }
 
 func TestMissingNotificationIsNoticed(t *testing.T) {
