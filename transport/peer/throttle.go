@@ -20,22 +20,22 @@ func (t throttle) acquire() { t <- struct{}{} }
 
 func (t throttle) release() { <-t }
 
-// handshake performs the server's handshake. It holds a slot, except while it reads or writes.
+// handshake performs the server's handshake. It holds a slot until its first write, except while it
+// reads. The later steps need none: if each of them queued behind new arrivals, all handshakes of
+// a fleet would end together, after their clients have given up.
 func (t throttle) handshake(
 	creds credentials.TransportCredentials, raw net.Conn,
 ) (net.Conn, credentials.AuthInfo, error) {
 	t.acquire()
-	defer t.release()
 	conn := &throttledConn{Conn: raw, throttle: t}
-	secured, info, err := creds.ServerHandshake(conn)
-	conn.throttle = nil
-	return secured, info, err
+	defer conn.endThrottling()
+	return creds.ServerHandshake(conn)
 }
 
 // A throttledConn frees its slot during I/O, so that a slow or silent client delays no other.
 type throttledConn struct {
 	net.Conn
-	throttle throttle // nil after the handshake
+	throttle throttle // nil after endThrottling
 }
 
 // Read implements net.Conn.
@@ -49,9 +49,13 @@ func (c *throttledConn) Read(b []byte) (int, error) {
 
 // Write implements net.Conn.
 func (c *throttledConn) Write(b []byte) (int, error) {
+	c.endThrottling()
+	return c.Conn.Write(b)
+}
+
+func (c *throttledConn) endThrottling() {
 	if c.throttle != nil {
 		c.throttle.release()
-		defer c.throttle.acquire()
+		c.throttle = nil
 	}
-	return c.Conn.Write(b)
 }

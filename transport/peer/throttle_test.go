@@ -91,3 +91,27 @@ func TestHandshakesAreThrottled(t *testing.T) {
 		}
 	})
 }
+
+// A handshake that has sent its first reply finishes although newer ones hold all slots.
+func TestBegunHandshakeDoesNotQueueAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slots := make(throttle, 1)
+		near, far := net.Pipe()
+		defer near.Close()
+		slots.acquire()
+		conn := &throttledConn{Conn: far, throttle: slots}
+		go func() { _, _ = io.Copy(near, near) }()
+		done := false
+		go func() {
+			_, _ = conn.Write([]byte{1})
+			slots.acquire() // for a newer handshake
+			_, _ = conn.Read(make([]byte, 1))
+			conn.endThrottling()
+			done = true
+		}()
+		synctest.Wait()
+		if !done || len(slots) != 1 {
+			t.Errorf("done: %v, with %d slots held; want only that of the newer handshake", done, len(slots))
+		}
+	})
+}

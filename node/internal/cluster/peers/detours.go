@@ -24,7 +24,7 @@ func (s *Set) OpenDetour(direct *Peer, dial func(context.Context) (transport.Pee
 	if s.closed {
 		return nil
 	}
-	p := s.start(&Peer{Member: direct.Member, dialDetour: dial, isSlow: true}) // it takes four handshakes
+	p := s.start(&Peer{Member: direct.Member, dialDetour: dial})
 	s.retiring[p] = struct{}{}
 	s.publishLocked()
 	return p

@@ -32,10 +32,9 @@ type Peer struct {
 
 	set      *Set
 	isVisit  bool // it carries only calls, whose callers report failures
-	isSlow   bool // the last attempt has taken dialTimeout or more; only dial uses it
 	cancel   context.CancelFunc
 	wake     chan struct{} // signals that there may be something to send
-	tried    chan struct{} // closed after the first connection attempt
+	tried    chan struct{} // closed when the state is no longer connecting
 	version  atomic.Uint32 // the protocol version of the connection
 	boot     atomic.Uint64 // the incarnation of the connected process
 	secure   atomic.Bool   // the connection is encrypted
@@ -74,9 +73,9 @@ type slot struct {
 type state uint8
 
 const (
-	connecting state = iota // the first attempt is in progress; checks are queued
+	connecting state = iota // the first attempt has just begun; checks are queued
 	up
-	down // the last attempt failed; fallbacks decide checks at once
+	down // the last attempt has failed or is slow; fallbacks decide checks at once
 	closed
 )
 
@@ -91,9 +90,11 @@ const (
 	// maxFrameCells is how many bytes of counter operations fill a frame.
 	maxFrameCells = 64 << 10
 
-	// An attempt may take dialTimeout, and after one that has timed out, slowDialTimeout. Nodes that are starved
-	// of CPU would otherwise spend all of it on handshakes that they abandon.
-	dialTimeout, slowDialTimeout = time.Second, 10 * time.Second
+	// dialTimeout bounds a connection attempt. It is long, because nodes that are starved of CPU
+	// would otherwise spend all of it on handshakes that the other side has abandoned.
+	dialTimeout = 10 * time.Second
+	// queueTimeout is how long checks and calls wait for the first attempt.
+	queueTimeout = time.Second
 
 	minBackoff     = 50 * time.Millisecond
 	maxBackoff     = time.Second
@@ -106,11 +107,14 @@ const (
 	initialSlots    = 64
 )
 
-var errTooManyFrames = errors.New("the peer acknowledged more frames than were sent")
+var (
+	errTooManyFrames = errors.New("the peer acknowledged more frames than were sent")
+	errSlowDial      = fmt.Errorf("still connecting: %w", context.DeadlineExceeded)
+)
 
 // connect returns a peer whose goroutine keeps it connected until it is closed.
 func (s *Set) connect(m ring.Member, isVisit bool) *Peer {
-	return s.start(&Peer{Member: m, isVisit: isVisit, isSlow: isVisit}) // a thousand visits may begin at once
+	return s.start(&Peer{Member: m, isVisit: isVisit})
 }
 
 func (s *Set) start(p *Peer) *Peer {
@@ -146,6 +150,9 @@ func (p *Peer) setState(s state, err error) {
 	p.mu.Lock()
 	if p.state == connecting {
 		close(p.tried)
+	} else if errors.Is(err, errSlowDial) { // the attempt has ended first, and may have succeeded
+		p.mu.Unlock()
+		return
 	}
 	if p.state == closed {
 		s = closed
@@ -185,7 +192,12 @@ func (p *Peer) close() {
 func (p *Peer) run(ctx context.Context) {
 	log := p.set.cfg.Logger.With("peer", p.Member.ID, "address", p.Member.Peer)
 	if p.isVisit || p.dialDetour != nil {
+		// Callers wait for the whole attempt: a thousand visits may begin at once, and a detour
+		// takes four handshakes.
 		log = slog.New(slog.DiscardHandler)
+	} else {
+		slow := time.AfterFunc(queueTimeout, func() { p.setState(down, errSlowDial) })
+		defer slow.Stop()
 	}
 	backoff := minBackoff
 	downSince := time.Now()
@@ -226,14 +238,9 @@ func (p *Peer) run(ctx context.Context) {
 }
 
 func (p *Peer) dial(ctx context.Context) (transport.Peer, error) {
-	timeout, began := dialTimeout, time.Now()
-	if p.isSlow {
-		timeout = slowDialTimeout
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	conn, err := p.open(ctx)
-	p.isSlow = time.Since(began) >= dialTimeout
 	if err != nil {
 		return nil, err
 	}

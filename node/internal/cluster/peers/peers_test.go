@@ -70,6 +70,18 @@ func (nothing) AppendFrame(b []byte, _ *LimitRefs) ([]byte, bool) { return b, fa
 // connected returns a Set with a connection to a node, whose frame version is given, and its peer.
 func connected(t *testing.T, to *other, version uint8) (*Set, *Peer) {
 	t.Helper()
+	s, p := dialing(t, to, version, 0)
+	s.AwaitFirstAttempt([]*Peer{p})
+	synctest.Wait()
+	if state, err := p.State(); state != "up" || s.ByID()["there"] != p {
+		t.Fatalf("the connection is %s: %v", state, err)
+	}
+	return s, p
+}
+
+// dialing is like connected, but returns at once. Each connection attempt takes the given time.
+func dialing(t *testing.T, to *other, version uint8, takes time.Duration) (*Set, *Peer) {
+	t.Helper()
 	network, secret := new(mem.Network), []byte("a secret of sixteen bytes")
 	hello := func(id string, version uint8) transport.Hello {
 		return transport.Hello{ID: id, Boot: 1, Label: "test", MaxVersion: version}.WithVersions()
@@ -82,8 +94,16 @@ func connected(t *testing.T, to *other, version uint8) (*Set, *Peer) {
 	if _, err := here.Listen(to); err != nil {
 		t.Fatal(err)
 	}
+	dial := func(ctx context.Context, addr string) (transport.Peer, error) {
+		select {
+		case <-time.After(takes):
+			return here.Dial(ctx, addr)
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
 	s := New(Config{
-		Logger: slog.New(slog.DiscardHandler), Dial: here.Dial, Born: time.Now(), Grace: 10 * time.Millisecond,
+		Logger: slog.New(slog.DiscardHandler), Dial: dial, Born: time.Now(), Grace: 10 * time.Millisecond,
 		Epoch: func() uint64 { return 1 }, Leases: func(*Peer) Outgoing { return nothing{} }, Connected: func() {},
 	})
 	ctx, cancel := context.WithCancel(t.Context())
@@ -99,11 +119,6 @@ func connected(t *testing.T, to *other, version uint8) (*Set, *Peer) {
 	fresh, _, ok := s.Update([]ring.Member{{ID: "there", Boot: 1, Peer: "there"}}, nil)
 	if !ok || len(fresh) != 1 {
 		t.Fatalf("%d peers", len(fresh))
-	}
-	s.AwaitFirstAttempt(fresh)
-	synctest.Wait()
-	if state, err := fresh[0].State(); state != "up" || s.ByID()["there"] != fresh[0] {
-		t.Fatalf("the connection is %s: %v", state, err)
 	}
 	return s, fresh[0]
 }
@@ -256,6 +271,38 @@ func TestSpeaksReportsPeerVersion(t *testing.T) {
 		}
 		if !new(Peer).Speaks(transport.MaxVersion + 1) {
 			t.Error("a peer that was never connected is taken for an old one")
+		}
+	})
+}
+
+// Checks stop waiting for a slow first attempt, but the attempt is not abandoned.
+func TestSlowFirstAttemptContinues(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const takes = 3 * queueTimeout
+		began := time.Now()
+		s, p := dialing(t, &other{answers: true}, 0, takes)
+		c := call(s, limits(t), 1, time.Minute)
+		if !p.Send(c) {
+			t.Fatal("the check is not queued")
+		}
+		<-c.Done()
+		if waited := time.Since(began); c.Answer.Status != transport.Unreachable || waited != queueTimeout {
+			t.Errorf("got %+v after %v, want unreachable after %v", c.Answer, waited, queueTimeout)
+		}
+		time.Sleep(takes - time.Since(began))
+		synctest.Wait()
+		if state, err := p.State(); state != "up" {
+			t.Errorf("after %v the connection is %s: %v", takes, state, err)
+		}
+	})
+}
+
+func TestFastFirstAttemptStaysUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, p := connected(t, &other{}, 0)
+		time.Sleep(2 * queueTimeout)
+		if state, err := p.State(); state != "up" {
+			t.Errorf("the connection is %s: %v", state, err)
 		}
 	})
 }
