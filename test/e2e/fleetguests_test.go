@@ -22,7 +22,9 @@ func TestSixtyInstances(t *testing.T) {
 	const size, limit = 60, 3
 	f := newFleet(t)
 	f.zones = 3
-	f.runBy = []string{"nice", "-n", "10"} // otherwise they starve the test, which is their DNS server
+	// Sixty runtimes that each assume all cores spend a third of the CPU on scheduling and garbage
+	// collection. Without nice they starve the test, which is their DNS server.
+	f.runBy = []string{"env", "GOMAXPROCS=1", "nice", "-n", "10"}
 	seats := 31
 	if runtime.NumCPU() < 8 { // the heartbeats of 31 owners alone take about two cores
 		seats = 5

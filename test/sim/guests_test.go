@@ -268,6 +268,27 @@ func TestGuestsJoinDespiteSlowHandshakes(t *testing.T) {
 	})
 }
 
+// Slow handshakes keep a new guest from the quorum, while DNS lists it already. Only its census needs lookups.
+func TestWaitingGuestLooksUpOnlyForItsCensus(t *testing.T) {
+	machine.SkipRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		const seconds, censusesPerSecond = 4, 4
+		r := newLargeRun(t, 1, 12, fewSeats)
+		r.handshake = 9 * time.Second
+		in := r.create("0", clusterDNS.staleness())
+		for in.lookups.Load() == 0 {
+			time.Sleep(100 * ms)
+		}
+		time.Sleep(3 * time.Second)
+		before := in.lookups.Load()
+		time.Sleep(seconds * time.Second)
+		if n, want := in.lookups.Load()-before, int64(seconds*censusesPerSecond+1); n > want {
+			t.Errorf("%d lookups in %d s, want at most %d", n, seconds, want)
+		}
+		r.pending.Wait()
+	})
+}
+
 // TestGuestsBesideNodesWithDisks adds nodes that are members whatever the others choose.
 func TestGuestsBesideNodesWithDisks(t *testing.T) {
 	withGuests(t, "", func(t *testing.T, r *largeRun, _, _ []*instance) {
