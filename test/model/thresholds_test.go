@@ -195,6 +195,13 @@ func TestSettlementAfterRequestWithOtherTier(t *testing.T) {
 	}
 }
 
+// The open reservation keeps the key on the watch list.
+func TestStrictThresholdsFollowTheBillingDay(t *testing.T) {
+	replay(t, sequence{Target: onMemory, Notify: true, Config: userPolicy(tokenQuota("a", 100)), Steps: []step{
+		reserve{Label: 1, User: "ann", Tokens: 20, Begin: true}, check{User: "ann", BillingDay: 17, Tokens: 60},
+	}})
+}
+
 func TestMissingNotificationIsNoticed(t *testing.T) {
 	seq := sequence{Target: onNode, Notify: true, Config: userPolicy(tokenQuota("a", 100)), Steps: []step{deaf{}, tokens(50)}}
 	if o := (&harness{t: t}).run(seq); o.err == nil || !strings.Contains(o.err.Error(), "is missing") {
