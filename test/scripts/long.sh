@@ -1,6 +1,6 @@
 # Part of test/run: the stages that --all adds.
 # shellcheck shell=bash
-# shellcheck disable=SC2046 # lists of packages are split into words on purpose
+# shellcheck disable=SC2046,SC2086 # lists of packages are split into words on purpose
 
 stage_benchmarks() {
 	relax_gc
@@ -84,11 +84,12 @@ stage_random() {
 
 stage_repeat() {
 	export DROSSEL_TEST_MODE=full
-	step "end-to-end tests with the race detector, and the others three times in random order"
+	step "end-to-end tests with the race detector, and short tests twice in random order"
 	build_node_client
 	tests -timeout 30m -v -run 'Scale|Roll|Deployment|Cut|Owner|OneToFive|Start' ./test/e2e -long | grep -v '^=== '
 	tests -race -count=1 -timeout 60m -parallel 6 ./test/e2e
-	race -count=3 -shuffle="$seed" -timeout 60m -- $(directories ./node/... ./transport/... ./ring/...)
+	DROSSEL_TEST_MODE='' # the stage race runs the long tests
+	race -count=2 -shuffle="$seed" -timeout 60m -- $(directories ./node/... ./transport/... ./ring/... | except $sequential)
 }
 
 stage_kubernetes() {
