@@ -40,11 +40,11 @@ func TestSettingsHistories(t *testing.T) {
 	}
 }
 
-// TestRareSettingsHistories plays the histories in which three origins meet, a claim is outdated, or two
-// minorities continue from one state.
+// TestRareSettingsHistories plays the histories in which three origins meet, a claim is outdated, two
+// minorities continue from one state, or a minority continues from a state that it has just handed off.
 func TestRareSettingsHistories(t *testing.T) {
 	machine.Heavy(t)
-	for _, s := range []uint64{241, 469, 533, 547, 563, 710} {
+	for _, s := range []uint64{86, 241, 469, 533, 547, 563, 710} {
 		t.Run(fmt.Sprint("seed ", s), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { playHistory(t, s) })
 		})

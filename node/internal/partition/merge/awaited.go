@@ -203,8 +203,18 @@ func (f *fork) supersedes(s state) bool {
 	if f.FromDisk || f.Known.Seq != finalSeq || s.latest.After(f.Known.AsOf) {
 		return false
 	}
-	// The base from Marked is this node's own, and another owner may have continued. A paused node writes at any time.
-	return f.Known.Claim != f.Claim || s.AsOf.Sub(f.Known.AsOf) <= diskLag
+	if f.mayHaveSuccessor() {
+		return s.AsOf.Sub(f.Known.AsOf) <= diskLag
+	}
+	return true // a paused node writes at any time
+}
+
+// mayHaveSuccessor reports whether another owner may have continued from the base without a takeover.
+// The usage on its disk would then be dropped as a late write.
+func (f *fork) mayHaveSuccessor() bool {
+	isFromMarked := f.Known.Claim == f.Claim
+	wasHandedOff := f.Lost != "" && f.Lost != f.Known.Claim.Owner
+	return isFromMarked || wasHandedOff
 }
 
 // rebase is replace for a state with any label.
