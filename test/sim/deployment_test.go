@@ -166,9 +166,12 @@ func (d *deployment) scaleUp(n int, r release) (pods []*pod) {
 }
 
 // launch starts the first n instances, exhausts 200 keys, and turns the load on.
-func (d *deployment) launch(n int, r release) []*pod {
+func (d *deployment) launch(n int, r release) []*pod { return d.launchAndIdle(n, r, 2*time.Second) }
+
+// launchAndIdle is launch, with some time before the first check.
+func (d *deployment) launchAndIdle(n int, r release, idle time.Duration) []*pod {
 	pods := append(d.scaleUp(1, r), d.scaleUp(n-1, r)...)
-	time.Sleep(2 * time.Second)
+	time.Sleep(idle)
 	for i := range 200 {
 		d.exhausted = append(d.exhausted, &fleetGroup{policy: "daily", key: fmt.Sprint("x", i)})
 	}
