@@ -16,12 +16,13 @@ const (
 )
 
 // cutPolicies have no refill worth speaking of, so what a bucket holds says all that was ever charged to it.
+// They are direct, because a node that is cut off may still spend an allowance instead of asking its fallback.
 var cutPolicies = fmt.Sprintf(`
 version: 1
 policies:
   local: {key: [user], consistency: direct, limits: [{rate: 1/d, burst: %d, on_unreachable: local}]}
-  deny:  {key: [user], limits: [{rate: 1/d, burst: 1M, on_unreachable: deny}]}
-  allow: {key: [user], limits: [{rate: 1/d, burst: 1M, on_unreachable: allow}]}
+  deny:  {key: [user], consistency: direct, limits: [{rate: 1/d, burst: 1M, on_unreachable: deny}]}
+  allow: {key: [user], consistency: direct, limits: [{rate: 1/d, burst: 1M, on_unreachable: allow}]}
 `, cutBurst)
 
 // cut is a cluster in two parts, each with callers of its own who use every policy.
