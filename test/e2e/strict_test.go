@@ -24,7 +24,7 @@ version: 1
 policies:
   api: {key: [user], consistency: strict, limits: [{rate: 1000/30d}]}
   few: {key: [user], consistency: strict, limits: [{rate: 5/30d}]}
-  wide: {key: [user], consistency: strict, limits: [{rate: 1000000/365d}]}
+  wide: {key: [user], consistency: strict, limits: [{rate: 1/365d, burst: 1M}]}
 `
 
 // redisServer is a redis-server on a socket.
