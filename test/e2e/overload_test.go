@@ -96,7 +96,8 @@ func attempt(service http.Handler, target string) (ok bool, retryAfter int) {
 // TestOverload gives two backends three times their load. Three daemons protect one of them. With -pictures it draws both.
 func TestOverload(t *testing.T) {
 	machine.Heavy(t)
-	nodes := cluster(t, 3, "--deadline", "200ms",
+	// With the race detector, the daemons saturate two cores at this load, and leave the backend idle.
+	nodes := command{swift: true}.cluster(t, 3, "--deadline", "200ms",
 		"--policy", file(t, "limits.yaml", "{version: 1, tiers: [gold, silver, free], policies: {search: {key: [], protect: true}}}"))
 	client, err := api.Dial(api.ClientConfig{Endpoints: []string{nodes[0].grpc, nodes[1].grpc, nodes[2].grpc}, Deadline: time.Second})
 	if err != nil {
