@@ -20,7 +20,10 @@ const (
 // lossDeadline is longer than it takes to find out that an owner is lost.
 const lossDeadline = time.Second
 
-var slowPolicy = fmt.Sprintf("{version: 1, policies: {api: {key: [user], limits: [{rate: 1/d, burst: %d}]}}}", slowBurst)
+// slowPolicy is direct, because the bound of [loss.within] counts only what the lost owner admitted itself. The usage that
+// other nodes report from their allowances is lost with it too.
+var slowPolicy = fmt.Sprintf(
+	"{version: 1, policies: {api: {key: [user], consistency: direct, limits: [{rate: 1/d, burst: %d}]}}}", slowBurst)
 
 // loss is a cluster of three under load, of which one is lost. The others are asked.
 type loss struct {
