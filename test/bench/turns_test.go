@@ -53,9 +53,11 @@ func takeTurns(b *testing.B, turns []turn, pause time.Duration) []rounds {
 	return all
 }
 
-// idleCPU returns the cores that each system uses without requests: the minimum of three samples.
+// idleCPU returns the cores that each system uses without requests: the minimum of three consecutive
+// samples in which no system is busy. Work left from a warm-up would otherwise be deducted from every round.
 // A flush of usage events can span two samples, so the median would overstate the idle cost.
 func idleCPU(b *testing.B, turns []turn) []float64 {
+	const busyCores, patience = 0.25, 5 * time.Minute
 	read := func() (seconds []float64) {
 		for _, t := range turns {
 			used, err := t.cpu()
@@ -66,19 +68,28 @@ func idleCPU(b *testing.B, turns []turn) []float64 {
 		}
 		return seconds
 	}
-	samples := make([][]float64, len(turns))
-	for range 3 {
+	deadline := time.Now().Add(patience)
+	idle := make([]float64, len(turns))
+	for quiet := 0; quiet < 3; {
 		before, begun := read(), time.Now()
 		runIdle(b, time.Second)
-		for i, after := range read() {
-			samples[i] = append(samples[i], (after-before[i])/time.Since(begun).Seconds())
+		cores := read()
+		for i := range cores {
+			cores[i] = (cores[i] - before[i]) / time.Since(begun).Seconds()
+			if quiet == 0 || cores[i] < idle[i] {
+				idle[i] = cores[i]
+			}
+		}
+		switch {
+		case slices.Max(cores) < busyCores:
+			quiet++
+		case time.Now().After(deadline):
+			b.Fatalf("after %v without requests, the systems still use %.2f cores", patience, cores)
+		default:
+			quiet = 0
 		}
 	}
-	cores := make([]float64, len(turns))
-	for i := range cores {
-		cores[i] = slices.Min(samples[i])
-	}
-	return cores
+	return idle
 }
 
 func (r rounds) total() *served {
