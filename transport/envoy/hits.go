@@ -133,20 +133,58 @@ func (s *Service) inferUnits(req *policy.Request, matching []*policy.Policy) {
 	areRequests := slices.ContainsFunc(matching, func(p *policy.Policy) bool {
 		return slices.Contains(p.For(req).CostUnits(nil), policy.Requests)
 	})
+	mayBeLate := false
 	for _, p := range matching {
-		switch units := p.For(req).CostUnits(nil); {
-		case len(units) == 0 || len(units) == 1 && units[0] == policy.Requests:
+		units := unitsOf(p, req)
+		switch {
+		case !slices.ContainsFunc(units, isTokenUnit):
+			continue
 		case len(units) > 1 || areRequests && !p.CostAfter:
 			s.warnOnce(p, "Envoy's hits count only as requests, so the policy's other limits are not charged: "+
 				"name their unit in a descriptor entry "+ChargeEntry+", and set cost: {after: true}")
+			continue
 		case req.Costs == nil:
 			req.Costs = map[string]int64{units[0]: hits}
 		default:
 			req.Costs[units[0]] = hits
 		}
+		mayBeLate = mayBeLate || p.CostAfter
 	}
 	if req.Costs != nil && !areRequests {
 		req.Cost = 1
+	}
+	if mayBeLate && hits > 1 && !req.Refund {
+		s.warnOfExtraRequests(req, matching)
+	}
+}
+
+func isTokenUnit(unit string) bool { return unit != policy.Requests }
+
+// unitsOf returns the units in which a policy may count the hits of req. An API key, a customer record or a
+// stored override can still select a tier, so a budget that only some tiers have counts too.
+func unitsOf(p *policy.Policy, req *policy.Request) []string {
+	units := p.For(req).CostUnits(nil)
+	if slices.ContainsFunc(units, isTokenUnit) || req.Attributes[policy.TierAttribute] != "" {
+		return units
+	}
+	for _, v := range p.Variants() {
+		units = v.CostUnits(units)
+	}
+	return units
+}
+
+// warnOfExtraRequests names the policies that limit or bill requests for a call whose hits are tokens. If Envoy
+// has also sent a hit before the request, they count too much. Nothing in the call shows whether it has.
+func (s *Service) warnOfExtraRequests(req *policy.Request, matching []*policy.Policy) {
+	for _, p := range matching {
+		switch {
+		case slices.Contains(p.For(req).CostUnits(nil), policy.Requests):
+			s.warnOnce(p, "the policy counts hits as requests that another policy counts as tokens: "+
+				"if Envoy sends them after the response, name their unit in a descriptor entry "+ChargeEntry)
+		case slices.Contains(p.MeteredUnits(), policy.Requests):
+			s.warnOnce(p, "a charge of tokens is also billed as a request: if Envoy sends a hit before the request too, "+
+				"name the charge's unit in a descriptor entry "+ChargeEntry+", or leave requests out of usage.units")
+		}
 	}
 }
 

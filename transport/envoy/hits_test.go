@@ -59,6 +59,11 @@ func TestBudgetsDeny(t *testing.T) {
 		"tokens beforehand":   {"  p: {key: [team], limits: {input_tokens: 1000/d}}", late, nil, 3},
 		"two descriptors":     {tokens, one, descriptors{late[0], hitting(team("model", "m"), 300)}, 4},
 		"itemized":            {tokens, one, descriptors{hitting(team("kind", "in"), 150), hitting(team("kind", "out"), 150)}, 4},
+		"tier of the API key": {
+			"  p: {key: [team], cost: {after: true}, unlimited: true, tiers: {trial: {limits: {output_tokens: 1000/d}}}}\n" +
+				fmt.Sprintf("api_keys: {keys: [{hash: %v, user: ann, tier: trial}]}", policy.HashKey("anns")),
+			descriptors{team("api_key", "anns")}, descriptors{hitting(team("api_key", "anns"), 300)}, 4,
+		},
 		"named unit": {
 			tokens + "  calls: {key: [team], limits: {requests: 5/d}}", one, descriptors{charge("output_tokens", 300)}, 4,
 		},
@@ -83,18 +88,37 @@ func TestBudgetsDeny(t *testing.T) {
 	}
 }
 
-func TestUnchargedBudgetIsLogged(t *testing.T) {
-	for want, policies := range map[string]string{
-		ChargeEntry:   "  budget: {key: [team], cost: {after: true}, limits: {requests: 1M/d, output_tokens: 1000/d}}",
-		"after: true": "  budget: {key: [team], limits: {requests: 1000/d}}",
+func TestAmbiguousHitsAreLogged(t *testing.T) {
+	const tokens = "{key: [team], cost: {after: true}, limits: {output_tokens: 1000/d}"
+	const beside = "  tokens: " + tokens + "}\n  p: {key: [team], limits: {requests: 1M/d}}"
+	late, named := hitting(team(), 300), hitting(team(ChargeEntry, "output_tokens"), 300)
+	for name, tt := range map[string]struct {
+		policies string
+		after    *common.RateLimitDescriptor
+		want     string // empty if nothing is logged
+	}{
+		"two units": {"  p: {key: [team], cost: {after: true}, limits: {requests: 1M/d, output_tokens: 1000/d}}", late, ChargeEntry},
+		"two units in a tier": {
+			"  p: {key: [team], cost: {after: true}, limits: {requests: 1M/d}, tiers: {trial: {limits: {output_tokens: 1000/d}}}}",
+			late, "other limits are not charged",
+		},
+		"not after":                   {"  p: {key: [team], limits: {requests: 1000/d}}", late, "after: true"},
+		"requests beside tokens":      {beside, late, "counts hits as requests"},
+		"requests beside named unit":  {beside, named, ""},
+		"billed requests":             {"  p: " + tokens + ", usage: true}", late, "billed as a request"},
+		"billed requests, named unit": {"  p: " + tokens + ", usage: true}", named, ""},
+		"only tokens are billed":      {"  p: " + tokens + ", usage: {units: [output_tokens]}}", late, ""},
 	} {
-		onNode(t, policies, func(t *testing.T, s *Service) {
-			var log strings.Builder
-			s.opt.Logger = slog.New(slog.NewTextHandler(&log, nil))
-			admitted(t, s, descriptors{hitting(team(), 0)}, descriptors{hitting(team(), 300)})
-			if text := log.String(); strings.Count(text, "policy=budget") != 1 || !strings.Contains(text, want) {
-				t.Errorf("logged %q, want one warning with %q", text, want)
-			}
+		t.Run(name, func(t *testing.T) {
+			onNode(t, tt.policies, func(t *testing.T, s *Service) {
+				var log strings.Builder
+				s.opt.Logger = slog.New(slog.NewTextHandler(&log, nil))
+				admitted(t, s, descriptors{hitting(team(), 0)}, descriptors{tt.after})
+				text := log.String()
+				if strings.Count(text, "policy=p") != min(len(tt.want), 1) || !strings.Contains(text, tt.want) {
+					t.Errorf("logged %q, want %q", text, tt.want)
+				}
+			})
 		})
 	}
 }
