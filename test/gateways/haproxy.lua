@@ -30,6 +30,23 @@ local function refusal(headers)
 	if lines > 80 or bytes > 14000 then return 431 end -- within the defaults of tune.http.maxhdr and tune.bufsize
 end
 
+-- Reports whether clients hold all connections, so that none is left to ask a node. Failing open would let them lift all limits.
+local function is_saturated()
+	local info = core.get_info()
+	return info.CurrConns >= info.Maxconn
+end
+
+local function warn_of_maxconn()
+	local clients = 0
+	for name, frontend in pairs(core.frontends) do
+		if name ~= "drossel" then clients = clients + (frontend:get_stats().slim or 0) end
+	end
+	if clients >= core.get_info().Maxconn then
+		core.Alert("drossel: clients can take all connections, and requests then get 503: " ..
+			"set maxconn in each frontend, to at most half of the global maxconn in total")
+	end
+end
+
 local function drossel(txn)
 	local client = txn.http:req_get_headers()
 	local host = (txn.f:req_fhdr("host") or ""):gsub(":%d*$", "") -- without a port, which clients could vary
@@ -60,7 +77,10 @@ local function drossel(txn)
 	local kind = res.headers and res.headers["content-type"]
 	local denied = kind and kind[0]:find("application/problem+json", 1, true)
 	local misdirected = res.status and res.status >= 300 and res.status < 500
-	if not denied and not misdirected then return end
+	if not denied and not misdirected then
+		if res.status ~= 200 and is_saturated() then txn:done(txn:reply{status = 503}) end
+		return
+	end
 	local reply = txn:reply{status = res.status}
 	for _, name in ipairs{"content-type", "retry-after", "x-ratelimit-denial", "ratelimit", "ratelimit-policy", "x-ratelimit-limit", "x-ratelimit-remaining",
 		"x-ratelimit-reset", "www-authenticate"} do
@@ -71,4 +91,5 @@ local function drossel(txn)
 	txn:done(reply)
 end
 
+core.register_task(warn_of_maxconn)
 core.register_action("drossel", {"http-req"}, drossel, 0)

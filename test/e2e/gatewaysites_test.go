@@ -1,0 +1,115 @@
+package e2e
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
+)
+
+// These tests combine the example configurations with directives that many sites have.
+
+// countingNode returns the address of a node that admits every API key but "wrong", and uses it as the tenant.
+func countingNode(t *testing.T, checks *atomic.Int64) string {
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/livez" {
+			return
+		}
+		checks.Add(1)
+		w.Header().Set("Cache-Control", "no-store")
+		key := r.Header.Get("X-Api-Key")
+		if key == "wrong" {
+			w.Header().Set("Content-Type", "application/problem+json")
+			w.Header().Set("X-RateLimit-Status", "401")
+			w.WriteHeader(http.StatusForbidden)
+			return
+		}
+		w.Header().Set("RateLimit", `"api";r=1`)
+		w.Header().Set("X-Drossel-Tenant", key)
+	}))
+	t.Cleanup(s.Close)
+	return s.Listener.Addr().String()
+}
+
+func TestNginxAsksOncePerRequest(t *testing.T) {
+	machine.Heavy(t)
+	machine.Program(t, "nginx")
+	t.Parallel()
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/download" {
+			w.Header().Set("X-Accel-Redirect", "/file")
+		}
+		io.Copy(io.Discard, r.Body)
+		fmt.Fprintf(w, "tenant %s", r.Header.Get("X-Drossel-Tenant"))
+	}))
+	t.Cleanup(service.Close)
+	const site = "location / {\n"
+	for name, tt := range map[string]struct{ site, path, body string }{
+		"plain":            {site, "/a", ""},
+		"try_files":        {site + "try_files $uri /index.php; location /index.php { proxy_pass " + service.URL + "; }\n", "/a", ""},
+		"X-Accel-Redirect": {site, "/download", ""},
+		"forced cache":     {"proxy_cache all; proxy_cache_valid 1h; proxy_ignore_headers Cache-Control;\n" + site, "/a", ""},
+		"large upload":     {site + "client_max_body_size 20m;\n", "/a", strings.Repeat("x", 2<<20)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var checks atomic.Int64
+			at := gateways["nginx"].run(t, "nginx", countingNode(t, &checks), service.Listener.Addr().String(),
+				site, tt.site, "upstream drossel {", "proxy_cache_path cache keys_zone=all:1m;\nupstream drossel {",
+				"300ms", "50s", "50ms", "50s")
+			method := map[bool]string{true: "GET", false: "POST"}[tt.body == ""]
+			for _, key := range []string{"ann", "bob"} {
+				res, body := request(t, "127.0.0.1", method, at+tt.path+"?"+key, tt.body, http.Header{"X-Api-Key": {key}})
+				if res.StatusCode != http.StatusOK || body != "tenant "+key || res.Header.Get("RateLimit") != `"api";r=1` {
+					t.Errorf("%s: %d %v %q", key, res.StatusCode, res.Header, body)
+				}
+			}
+			res, _ := request(t, "127.0.0.1", method, at+tt.path, "", http.Header{"X-Api-Key": {"wrong"}})
+			if res.StatusCode != http.StatusUnauthorized || checks.Load() != 3 {
+				t.Errorf("a wrong key gets %d after %d checks, want 401 after 3", res.StatusCode, checks.Load())
+			}
+		})
+	}
+}
+
+func TestHAProxyLimitsAtMaxconn(t *testing.T) {
+	machine.Heavy(t)
+	machine.Program(t, "haproxy")
+	t.Parallel()
+	for frontend, want := range map[int]int{10: http.StatusForbidden, 20: http.StatusServiceUnavailable} {
+		t.Run(fmt.Sprint(frontend, " of 20"), func(t *testing.T) {
+			edits := []string{"global\n", "global\n    maxconn 20\n", "maxconn 2000", fmt.Sprint("maxconn ", frontend)}
+			if want == http.StatusForbidden {
+				edits = append(edits, "300ms", "50s", "50ms", "50s", "timeout = 1000 --", "timeout = 55000 --")
+			}
+			var checks atomic.Int64
+			service := newBackend(t)
+			at := gateways["haproxy"].run(t, "haproxy", countingNode(t, &checks), service.addr, edits...)
+			clients := make([]net.Conn, 20)
+			for i := range clients {
+				c, err := net.Dial("tcp", strings.TrimPrefix(at, "http://"))
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer c.Close()
+				clients[i] = c
+			}
+			last := clients[frontend-1] // of those that HAProxy accepts
+			fmt.Fprint(last, "GET /a HTTP/1.1\r\nHost: shop\r\nX-Api-Key: wrong\r\n\r\n")
+			res, err := http.ReadResponse(bufio.NewReader(last), nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer res.Body.Close()
+			if res.StatusCode != want || service.served.Load() != 0 {
+				t.Errorf("a wrong key gets %d, want %d", res.StatusCode, want)
+			}
+		})
+	}
+}
