@@ -12,6 +12,8 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/hashicorp/memberlist"
+
+	"github.com/drossel-dev/drossel/ring"
 )
 
 // Memberlist keeps gossiping to a member's address for half a minute after it has died. By then the
@@ -19,36 +21,47 @@ import (
 // clusters. So each packet and stream to a member starts with an envelope that names the recipient:
 //
 //	mark       1 byte, where memberlist has the type of its label header, 244
-//	recipient  8 bytes, the hash of its ID, big-endian
+//	recipient  8 bytes, the hash of its ID or of its process name, big-endian
+//
+// By its ID, gossip also reaches a node that has restarted and knows no other. But a copy of a service has the
+// same IDs. A node with a dns:/// seed finds the others itself, so it asks to be addressed by its process name.
 const (
 	envelopeMark  = 200
 	envelopeBytes = 1 + 8
 )
 
-// envelopeVersion is the memberlist protocol version that a node announces if it reads envelopes.
-// Memberlist treats it like the default, 2, so it serves as a flag that older releases accept and relay.
-const envelopeVersion = 3
+// A node announces which envelopes it wants as its memberlist protocol version. Memberlist treats these
+// versions like the default, 2, so they serve as flags that older releases accept and relay.
+const (
+	envelopeVersion = 3 // by ID
+	processVersion  = 4 // by process name; releases 0.4 and 0.5 still use the ID
+)
 
 // maxDeparted is how many former members are remembered: more than leave within the half minute for
 // which memberlist gossips to them.
 const maxDeparted = 1024
 
-func envelopeFor(id string) []byte {
-	return binary.BigEndian.AppendUint64([]byte{envelopeMark}, xxhash.Sum64String(id))
+func envelopeFor(recipient string) []byte {
+	return binary.BigEndian.AppendUint64([]byte{envelopeMark}, xxhash.Sum64String(recipient))
 }
 
 // recipients tracks the processes that read envelopes. The zero value is ready for concurrent use.
 type recipients struct {
+	byProcess bool // how this node is addressed, and so probably a member that it has never met
+
 	mu       sync.Mutex
-	ids      map[memberlist.Address]string // "" for a process that reads none
+	ids      map[memberlist.Address]string // an ID, a process name, or "" for a process that reads none
 	departed []memberlist.Address          // oldest first
 }
 
 func (r *recipients) joined(node *memberlist.Node, id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if node.PCur < envelopeVersion {
+	switch {
+	case node.PCur < envelopeVersion:
 		id = "" // too old to join, but gossip must reach it, so that this node can say so
+	case node.PCur >= processVersion:
+		id = node.Name
 	}
 	if r.ids == nil {
 		r.ids = make(map[memberlist.Address]string)
@@ -79,16 +92,27 @@ func (r *recipients) envelope(to memberlist.Address) []byte {
 		return envelopeFor(id)
 	}
 	// A peer may ask this node to ping a member that died before this node joined.
-	if i := strings.LastIndexByte(to.Name, '/'); i > 0 && len(r.ids) > 1 {
+	switch i := strings.LastIndexByte(to.Name, '/'); {
+	case i <= 0 || len(r.ids) <= 1:
+		return nil
+	case r.byProcess:
+		return envelopeFor(to.Name)
+	default:
 		return envelopeFor(to.Name[:i])
 	}
-	return nil
+}
+
+// ownEnvelopes are the envelopes of messages to this node.
+type ownEnvelopes [][]byte
+
+func (own ownEnvelopes) contains(head []byte) bool {
+	return slices.ContainsFunc(own, func(envelope []byte) bool { return bytes.Equal(envelope, head) })
 }
 
 // An envelopeTransport adds envelopes, and drops the messages whose envelope names another node.
 type envelopeTransport struct {
 	memberlist.NodeAwareTransport
-	own        []byte // the envelope of messages to this node
+	own        ownEnvelopes
 	recipients *recipients
 	packets    chan *memberlist.Packet
 	streams    chan net.Conn
@@ -98,9 +122,10 @@ type envelopeTransport struct {
 	done              sync.WaitGroup
 }
 
-func newEnvelopeTransport(inner memberlist.NodeAwareTransport, id string, r *recipients) *envelopeTransport {
+func newEnvelopeTransport(inner memberlist.NodeAwareTransport, self ring.Member, r *recipients) *envelopeTransport {
 	t := &envelopeTransport{
-		NodeAwareTransport: inner, own: envelopeFor(id), recipients: r,
+		NodeAwareTransport: inner, recipients: r,
+		own:     ownEnvelopes{envelopeFor(self.ID), envelopeFor(processName(self))},
 		packets: make(chan *memberlist.Packet), streams: make(chan net.Conn),
 		stopping: make(chan struct{}), stopped: make(chan struct{}),
 	}
@@ -139,7 +164,9 @@ func (t *envelopeTransport) forward() {
 	for {
 		select {
 		case p := <-t.NodeAwareTransport.PacketCh():
-			p.Buf = bytes.TrimPrefix(p.Buf, t.own)
+			if len(p.Buf) >= envelopeBytes && t.own.contains(p.Buf[:envelopeBytes]) {
+				p.Buf = p.Buf[envelopeBytes:]
+			}
 			if len(p.Buf) == 0 || p.Buf[0] == envelopeMark {
 				continue
 			}
@@ -173,7 +200,7 @@ func (t *envelopeTransport) Shutdown() (err error) {
 // An envelopeConn removes the envelope at the first Read, which runs under memberlist's deadline.
 type envelopeConn struct {
 	net.Conn
-	own      []byte
+	own      ownEnvelopes
 	contents io.Reader
 }
 
@@ -187,11 +214,11 @@ func (c *envelopeConn) Read(b []byte) (int, error) {
 
 // openEnvelope returns a stream without its envelope, if it has one. A stream for another node is empty,
 // and so is one that is shorter than any message.
-func openEnvelope(stream io.Reader, own []byte) io.Reader {
+func openEnvelope(stream io.Reader, own ownEnvelopes) io.Reader {
 	head := make([]byte, envelopeBytes)
 	_, err := io.ReadFull(stream, head)
 	switch {
-	case err == nil && bytes.Equal(head, own):
+	case err == nil && own.contains(head):
 		return stream
 	case err == nil && head[0] != envelopeMark:
 		return io.MultiReader(bytes.NewReader(head), stream)

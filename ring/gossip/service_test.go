@@ -84,30 +84,70 @@ type mailbox struct {
 
 func (m mailbox) NotifyMsg(b []byte) { m.received <- string(b) }
 
-func TestGossipForFormerOwnerOfAddressIsDropped(t *testing.T) {
-	received := make(chan string, 2)
-	cfg, _ := config("shop", 1)
-	shop := runWith(t, cfg, testHooks{tune: func(c *memberlist.Config) { c.Delegate = mailbox{c.Delegate, received} }})
-	var conf *memberlist.Config
-	cfg, _ = config("web", 1)
-	web := runWith(t, cfg, testHooks{tune: func(c *memberlist.Config) { conf = c }})
+func TestGossipForFormerOwnerOfAddress(t *testing.T) {
+	for name, tt := range map[string]struct {
+		formerID string
+		seeds    []string
+		want     string
+	}{
+		"another ID":                 {"crashed", nil, "present"},
+		"a restart without DNS seed": {"shop", nil, "former"},
+		"a copy of the service":      {"shop", []string{"dns:///shop:7946"}, "present"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			received := make(chan string, 2)
+			cfg, _ := config("shop", 2, tt.seeds...)
+			shop := runWith(t, cfg, testHooks{
+				resolver: &book{names: map[string][]netip.Addr{}},
+				tune:     func(c *memberlist.Config) { c.Delegate = mailbox{c.Delegate, received} },
+			})
+			var conf *memberlist.Config
+			cfg, _ = config("web", 1)
+			web := runWith(t, cfg, testHooks{tune: func(c *memberlist.Config) { conf = c }})
 
-	present := *shop.list.LocalNode()
-	former := present
-	cfg, _ = config("crashed", 1)
-	cfg.Self.State = shop.roster.local().State
-	former.Name = processName(cfg.Self)
-	former.Meta = meta{cfg.Self, cfg.Fingerprint}.encode()
-	conf.Events.NotifyJoin(&former)
-	conf.Events.NotifyLeave(&former)
-	conf.Events.NotifyJoin(&present)
-	for _, send := range []func(*memberlist.Node, []byte) error{web.list.SendBestEffort, web.list.SendReliable} {
-		_ = send(&former, []byte("for the crashed node")) // the stream may be reset
-		if err := send(&present, []byte("for shop")); err != nil {
+			present := *shop.list.LocalNode()
+			former := present
+			cfg, _ = config(tt.formerID, 1)
+			cfg.Self.State = shop.roster.local().State
+			former.Name = processName(cfg.Self)
+			former.Meta = meta{cfg.Self, cfg.Fingerprint}.encode()
+			conf.Events.NotifyJoin(&former)
+			conf.Events.NotifyLeave(&former)
+			conf.Events.NotifyJoin(&present)
+			for _, send := range []func(*memberlist.Node, []byte) error{web.list.SendBestEffort, web.list.SendReliable} {
+				_ = send(&former, []byte("former")) // the stream may be reset
+				if tt.want == "present" {
+					if err := send(&present, []byte("present")); err != nil {
+						t.Fatal(err)
+					}
+				}
+				if got := <-received; got != tt.want {
+					t.Fatalf("shop has received a message for the %s process", got)
+				}
+			}
+		})
+	}
+}
+
+func TestLastReleaseReachesNodeWithDNSSeed(t *testing.T) {
+	received := make(chan string, 1)
+	cfg, _ := config("shop", 1, "dns:///shop:7946")
+	shop := runWith(t, cfg, testHooks{
+		resolver: &book{names: map[string][]netip.Addr{}},
+		tune:     func(c *memberlist.Config) { c.Delegate = mailbox{c.Delegate, received} },
+	})
+	var conf *memberlist.Config
+	cfg, _ = config("old", 1)
+	old := runWith(t, cfg, testHooks{tune: func(c *memberlist.Config) { conf = c }})
+	node := *shop.list.LocalNode()
+	node.PCur = envelopeVersion // as that release reads any higher one
+	conf.Events.NotifyJoin(&node)
+	for _, send := range []func(*memberlist.Node, []byte) error{old.list.SendBestEffort, old.list.SendReliable} {
+		if err := send(&node, []byte("hello")); err != nil {
 			t.Fatal(err)
 		}
-		if got := <-received; got != "for shop" {
-			t.Fatalf("shop has received a message %s", got)
+		if got := <-received; got != "hello" {
+			t.Errorf("received %q", got)
 		}
 	}
 }
@@ -129,6 +169,10 @@ func TestIndirectPingOfUnknownMemberHasEnvelope(t *testing.T) {
 	if got := r.envelope(memberlist.Address{Addr: "127.0.0.3:7946", Name: "dead/1"}); string(got) != string(envelopeFor("dead")) {
 		t.Errorf("envelope = %x, want that of the dead member", got)
 	}
+	r.byProcess = true
+	if got := r.envelope(memberlist.Address{Addr: "127.0.0.3:7946", Name: "dead/1"}); string(got) != string(envelopeFor("dead/1")) {
+		t.Errorf("envelope = %x, want that of the dead process", got)
+	}
 }
 
 func FuzzOpenEnvelope(f *testing.F) {
@@ -136,7 +180,7 @@ func FuzzOpenEnvelope(f *testing.F) {
 	f.Add(envelopeFor("a")[:4])
 	f.Fuzz(func(t *testing.T, message []byte) {
 		open := func(envelope []byte) []byte {
-			b, _ := io.ReadAll(openEnvelope(bytes.NewReader(append(envelope, message...)), envelopeFor("a")))
+			b, _ := io.ReadAll(openEnvelope(bytes.NewReader(append(envelope, message...)), ownEnvelopes{envelopeFor("a")}))
 			return b
 		}
 		if got := open(envelopeFor("a")); !bytes.Equal(got, message) {

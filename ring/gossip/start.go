@@ -7,6 +7,7 @@ import (
 	"log"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -82,9 +83,13 @@ func start(cfg Config, s testHooks) (_ *Gossip, err error) {
 	}
 	conf.Keyring = g.keyring
 	d := &delegate{roster: g.roster, log: g.log, fingerprint: cfg.Fingerprint, seeds: cfg.Seeds}
-	transport = newEnvelopeTransport(transport, cfg.Self.ID, &d.recipients)
+	transport = newEnvelopeTransport(transport, cfg.Self, &d.recipients)
 	conf.Transport = transport
 	conf.ProtocolVersion = envelopeVersion
+	if slices.ContainsFunc(addrs.seeds, seed.isService) {
+		conf.ProtocolVersion = processVersion
+		d.recipients.byProcess = true
+	}
 	conf.UDPBufferSize -= envelopeBytes
 	conf.Delegate = d
 	conf.Events = d

@@ -92,7 +92,11 @@ func whole(t *testing.T, r *release) {
 			break
 		}
 	}
-	if s := r.Service[strings.TrimSuffix(seeds, ":7946")]; s == nil || !s.Spec.PublishNotReadyAddresses || s.Spec.ClusterIP != corev1.ClusterIPNone {
+	service, hasNamespace := strings.CutSuffix(seeds, ".limits.svc:7946")
+	if !hasNamespace {
+		t.Errorf("seeds are %q, which a copy in another namespace has too", seeds)
+	}
+	if s := r.Service[service]; s == nil || !s.Spec.PublishNotReadyAddresses || s.Spec.ClusterIP != corev1.ClusterIPNone {
 		t.Errorf("seeds are %q, want the headless service that also has nodes which are not ready", seeds)
 	}
 	volumes := map[string]bool{"data": r.StatefulSet != nil && len(r.StatefulSet.Spec.VolumeClaimTemplates) == 1}

@@ -39,7 +39,7 @@ func TestLLMProxyRuns(t *testing.T) {
 	folder, at := t.TempDir(), address(t, 1)
 	args := mounted(t, r, folder, at)
 	for i, arg := range args { // loopback only, and no name to look up
-		args[i] = strings.NewReplacer("=:", "="+at+":", "dns:///drossel-nodes:", at+":").Replace(arg)
+		args[i] = strings.NewReplacer("=:", "="+at+":", "dns:///drossel-nodes.limits.svc:", at+":").Replace(arg)
 	}
 	n := launch(t, args)
 	n.ready(t)

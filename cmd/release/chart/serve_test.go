@@ -64,7 +64,7 @@ func TestPoliciesChange(t *testing.T) {
 	folder, at := t.TempDir(), address(t, 0)
 	args := mounted(t, must(t, strings.Replace(values, "NAME", "first", 1)), folder, at)
 	for i, arg := range args { // loopback only, and no name to look up
-		args[i] = strings.NewReplacer("=:", "="+at+":", "dns:///drossel-nodes:", at+":").Replace(arg)
+		args[i] = strings.NewReplacer("=:", "="+at+":", "dns:///drossel-nodes.limits.svc:", at+":").Replace(arg)
 	}
 	n := launch(t, args)
 	n.ready(t)

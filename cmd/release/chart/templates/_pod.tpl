@@ -63,7 +63,7 @@ spec:
         - --name=$(POD_NAME)
         - --gossip=:7946
         - --gossip-advertise=$(POD_IP)
-        - --join=dns:///{{ include "drossel.name" . }}-nodes:7946
+        - --join=dns:///{{ include "drossel.name" . }}-nodes.{{ .Release.Namespace }}.svc:7946 # a copy in another namespace must have another seed
         {{- $ownTimeout := false }}
         {{- range $v.env }}{{ $ownTimeout = or $ownTimeout (eq .name "DROSSEL_JOIN_TIMEOUT") }}{{ end }}
         {{- if not (or $hasDisk $ownTimeout) }}
