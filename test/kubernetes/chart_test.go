@@ -45,6 +45,8 @@ func testGuide(n *namespace) {
 	n.sh(inPod + "credit add prepaid acme 500 --id pay_1;" + inPod + "check prepaid acme --cost 60")
 	n.sh(inPod + "api-key new --tenant acme > api.key")
 	n.sh(guide("state backup"))
+	n.sh(inPod + "check api bob --cost 7") // its event is not written yet
+	n.want(guide("last-usage.jsonl")+"cat last-usage.jsonl", `"value":"7"`)
 	n.sh("kubectl delete secret drossel-keys")
 	n.measure("the restore", guide("state import"))
 	n.awaitReady(3)

@@ -38,7 +38,12 @@ func TestRestoreRecipe(t *testing.T) {
 	if events := r.read(t, "usage.jsonl"); !strings.Contains(events, `"value":"4"`) {
 		t.Errorf("usage events: %s", events)
 	}
+	r.run(t, "check", "api", "bob", "--cost", "7", "--addr", d.http)
 	d.stop(t)
+	recipe("systemctl stop")
+	if events := r.read(t, "last-usage.jsonl"); !strings.Contains(events, `"value":"7"`) {
+		t.Errorf("usage events after the backup: %s", events)
+	}
 
 	dpkg("--purge", "drossel")
 	dpkg("--install", newer[0]) // with another secret
