@@ -23,8 +23,8 @@ import (
 //	mark       1 byte, where memberlist has the type of its label header, 244
 //	recipient  8 bytes, the hash of its ID or of its process name, big-endian
 //
-// By its ID, gossip also reaches a node that has restarted and knows no other. But a copy of a service has the
-// same IDs. A node with a dns:/// seed finds the others itself, so it asks to be addressed by its process name.
+// An ID survives a restart, so gossip finds a restarted node that has no seeds. But a copy of a service has the
+// same IDs. A node with a dns:/// seed finds its cluster itself, so it is addressed by its process name instead.
 const (
 	envelopeMark  = 200
 	envelopeBytes = 1 + 8
@@ -47,7 +47,7 @@ func envelopeFor(recipient string) []byte {
 
 // recipients tracks the processes that read envelopes. The zero value is ready for concurrent use.
 type recipients struct {
-	byProcess bool // how this node is addressed, and so probably a member that it has never met
+	byProcess bool // address unknown members by process name, as this node is
 
 	mu       sync.Mutex
 	ids      map[memberlist.Address]string // an ID, a process name, or "" for a process that reads none

@@ -164,17 +164,18 @@ func isTokenUnit(unit string) bool { return unit != policy.Requests }
 // stored override can still select a tier, so a budget that only some tiers have counts too.
 func unitsOf(p *policy.Policy, req *policy.Request) []string {
 	units := p.For(req).CostUnits(nil)
-	if slices.ContainsFunc(units, isTokenUnit) || req.Attributes[policy.TierAttribute] != "" {
+	if len(p.Tiers) == 0 || slices.ContainsFunc(units, isTokenUnit) || req.Attributes[policy.TierAttribute] != "" {
 		return units
 	}
-	for _, v := range p.Variants() {
-		units = v.CostUnits(units)
+	key, _ := p.Selectors(req)
+	for tier := range p.Tiers {
+		units = p.Select(key, tier).CostUnits(units)
 	}
 	return units
 }
 
-// warnOfExtraRequests names the policies that limit or bill requests for a call whose hits are tokens. If Envoy
-// has also sent a hit before the request, they count too much. Nothing in the call shows whether it has.
+// warnOfExtraRequests warns about each policy that limits or bills a charge of tokens as requests. Such a policy
+// overcounts if Envoy also calls before the request, which the service cannot tell from this call.
 func (s *Service) warnOfExtraRequests(req *policy.Request, matching []*policy.Policy) {
 	for _, p := range matching {
 		switch {

@@ -102,6 +102,10 @@ func TestAmbiguousHitsAreLogged(t *testing.T) {
 			"  p: {key: [team], cost: {after: true}, limits: {requests: 1M/d}, tiers: {trial: {limits: {output_tokens: 1000/d}}}}",
 			late, "other limits are not charged",
 		},
+		"tokens for another key": {
+			"  p: {key: [team], cost: {after: true}, limits: {requests: 1M/d}, overrides: {b: {limits: {output_tokens: 1000/d}}}}",
+			late, "",
+		},
 		"not after":                   {"  p: {key: [team], limits: {requests: 1000/d}}", late, "after: true"},
 		"requests beside tokens":      {beside, late, "counts hits as requests"},
 		"requests beside named unit":  {beside, named, ""},
