@@ -2,12 +2,14 @@ package e2e
 
 import (
 	"bufio"
+	"bytes"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -111,5 +113,46 @@ func TestHAProxyLimitsAtMaxconn(t *testing.T) {
 				t.Errorf("a wrong key gets %d, want %d", res.StatusCode, want)
 			}
 		})
+	}
+}
+
+// TestHAProxyChargesWhatItServes: a burst takes all connections, so its checks wait until some requests have failed.
+func TestHAProxyChargesWhatItServes(t *testing.T) {
+	machine.Heavy(t)
+	machine.Program(t, "haproxy")
+	var checks atomic.Int64
+	service := newBackend(t)
+	at := gateways["haproxy"].run(t, "haproxy", countingNode(t, &checks), service.addr,
+		"global\n", "global\n    maxconn 20\n", "maxconn 2000", "backlog 100", "300ms", "50s", "50ms", "50s")
+	clients := make([]net.Conn, 60)
+	for i := range clients {
+		c, err := net.Dial("tcp", strings.TrimPrefix(at, "http://"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		clients[i] = c
+	}
+	for _, c := range clients {
+		fmt.Fprint(c, "GET /a HTTP/1.1\r\nHost: shop\r\nConnection: close\r\n\r\n")
+	}
+	var admitted atomic.Int64
+	var wg sync.WaitGroup
+	for _, c := range clients {
+		wg.Go(func() {
+			defer c.Close()
+			if text, _ := io.ReadAll(c); bytes.HasPrefix(text, []byte("HTTP/1.1 200")) {
+				admitted.Add(1)
+			} else if !bytes.HasPrefix(text, []byte("HTTP/1.1 503")) {
+				t.Errorf("a request gets %q", text)
+			}
+		})
+	}
+	wg.Wait()
+	if res, _ := request(t, "127.0.0.1", "GET", at+"/a", "", nil); res.StatusCode != http.StatusOK {
+		t.Errorf("a request after the burst gets %d", res.StatusCode)
+	}
+	if want := admitted.Load() + 1; checks.Load() != want {
+		t.Errorf("%d of 61 requests are admitted, after %d checks", want, checks.Load())
 	}
 }

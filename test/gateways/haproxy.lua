@@ -1,5 +1,5 @@
 -- Asks a node whether a request is admitted, and sends the denial if not. Fails open if no node answers.
-local timeout = 1000 -- ms: the proxy gives up before, since a request that is late here is sent again, and counts twice
+local timeout = 1000 -- ms: the proxy accepts a check in the first half of this time, and gives up on the nodes in the second
 -- The access token from drossel token new, required if the node listens beyond loopback.
 local token = os.getenv("DROSSEL_TOKEN") or ""
 -- The node gets all of a request's headers but these.
@@ -30,12 +30,6 @@ local function refusal(headers)
 	if lines > 80 or bytes > 14000 then return 431 end -- within the defaults of tune.http.maxhdr and tune.bufsize
 end
 
--- Reports whether clients hold all connections, so that none is left to ask a node. Failing open would let them lift all limits.
-local function is_saturated()
-	local info = core.get_info()
-	return info.CurrConns >= info.Maxconn
-end
-
 local function warn_of_maxconn()
 	local clients = 0
 	for name, frontend in pairs(core.frontends) do
@@ -44,6 +38,28 @@ local function warn_of_maxconn()
 	if clients >= core.get_info().Maxconn then
 		core.Alert("drossel: clients can take all connections, and requests then get 503: " ..
 			"set maxconn in each frontend, to at most half of the global maxconn in total")
+	end
+end
+
+-- Reports whether a response shows that HAProxy had no connection left for the proxy.
+local function is_saturated(txn, res)
+	if res.headers and res.headers["x-drossel-proxy"] then return false end
+	if not txn:get_var("proc.drossel_marks") then return false end -- an older haproxy.cfg marks no response
+	return core.get_info().Stopping == 0 -- a process that drains has closed the proxy
+end
+
+-- Returns the response to a check, or nil if the proxy was too busy to accept it.
+local function ask(txn, headers)
+	for _ = 1, 3 do
+		headers["x-drossel-deadline"] = {tostring(txn.f:date(timeout // 2, "ms"))} -- core.now is another clock than the proxy's
+		local res = core.httpclient():get{
+			url = "http://drossel/v1/auth?wait=0&identity=1", -- do not wait at a pacer: the proxy fails open after 0.3 s
+			dst = "abns@drossel", -- the proxy of that name in haproxy.cfg
+			timeout = timeout,
+			headers = headers,
+		}
+		if is_saturated(txn, res) then return nil end
+		if res.status ~= 408 then return res end -- otherwise the proxy has dropped it as late
 	end
 end
 
@@ -63,12 +79,8 @@ local function drossel(txn)
 	local status = refusal(headers)
 	if status then return txn:done(txn:reply{status = status}) end
 	headers["x-drossel-token"] = {token}
-	local res = core.httpclient():get{
-		url = "http://drossel/v1/auth?wait=0&identity=1", -- do not wait at a pacer: the proxy fails open after 0.3 s
-		dst = "abns@drossel", -- the proxy of that name in haproxy.cfg
-		timeout = timeout,
-		headers = headers,
-	}
+	local res = ask(txn, headers)
+	if not res then return txn:done(txn:reply{status = 503}) end -- failing open would let clients lift all limits
 	for _, name in ipairs{"x-drossel-user", "x-drossel-tenant", "x-drossel-tier"} do
 		local values = res.headers and res.headers[name]
 		if values and values[0] ~= "" then txn.http:req_set_header(name, values[0]) end
@@ -77,10 +89,7 @@ local function drossel(txn)
 	local kind = res.headers and res.headers["content-type"]
 	local denied = kind and kind[0]:find("application/problem+json", 1, true)
 	local misdirected = res.status and res.status >= 300 and res.status < 500
-	if not denied and not misdirected then
-		if res.status ~= 200 and is_saturated() then txn:done(txn:reply{status = 503}) end
-		return
-	end
+	if not denied and not misdirected then return end
 	local reply = txn:reply{status = res.status}
 	for _, name in ipairs{"content-type", "retry-after", "x-ratelimit-denial", "ratelimit", "ratelimit-policy", "x-ratelimit-limit", "x-ratelimit-remaining",
 		"x-ratelimit-reset", "www-authenticate"} do
