@@ -1,16 +1,16 @@
 import type { IncomingHttpHeaders, ServerResponse } from "node:http";
 
-import { type CanActivate, type ExecutionContext, HttpException, Inject, mixin, type Type } from "@nestjs/common";
+import { type CanActivate, type ExecutionContext, HttpException, Inject, mixin, Optional, type Type } from "@nestjs/common";
+import { ModulesContainer } from "@nestjs/core";
 
 import { Drossel } from "./client.js";
 import { isClosed } from "./connection.js";
 import { guard } from "./guard.js";
 import type { LimitOptions } from "./limit-options.js";
-import { rateName } from "./rate-names.js";
+import { noteControllers, noteRate, scopeOf } from "./nestjs-names.js";
 import { patternOf } from "./route-pattern.js";
 import { callerLine } from "./route-rate.js";
 import { onEnd } from "./server-response.js";
-import { warnOnce } from "./warnings.js";
 
 /** What the requests of Express and Fastify have in common. */
 export interface NestRequest {
@@ -39,17 +39,49 @@ export function limit<R extends object>(
   second: LimitOptions<R> = {},
 ): CanActivate | Type<CanActivate> {
   const line = callerLine(1);
-  if ("check" in first) {
-    return new LimitGuard(first, second, line);
-  }
-  const options = first;
+  return "check" in first ? guardWithClient(first, second, line) : guardWithProvider(first, line);
+}
+
+function guardWithProvider<R extends object>(options: LimitOptions<R>, line: string): Type<CanActivate> {
   class InjectedLimitGuard extends LimitGuard<R> {
-    constructor(drossel: Drossel) {
-      super(drossel, options, line);
+    constructor(drossel: Drossel, modules?: ModulesContainer) {
+      super(drossel, options, line, InjectedLimitGuard);
+      noteControllers(modules);
     }
   }
   Inject(Drossel)(InjectedLimitGuard, undefined, 0);
+  injectModules(InjectedLimitGuard, 1);
+  noteRate(InjectedLimitGuard, options);
   return mixin<CanActivate>(InjectedLimitGuard);
+}
+
+/** The result is a class with a static guard, because Nest shows its modules only to what it instantiates. */
+function guardWithClient<R extends object>(drossel: Drossel, options: LimitOptions<R>, line: string): CanActivate {
+  class ClientLimitGuard implements CanActivate {
+    static readonly #guard = new LimitGuard(drossel, options, line, this);
+
+    static canActivate(context: ExecutionContext): Promise<boolean> {
+      return ClientLimitGuard.#guard.canActivate(context);
+    }
+
+    constructor(modules?: ModulesContainer) {
+      noteControllers(modules);
+    }
+
+    canActivate(context: ExecutionContext): Promise<boolean> {
+      return ClientLimitGuard.canActivate(context);
+    }
+  }
+  injectModules(ClientLimitGuard, 0);
+  noteRate(ClientLimitGuard, options);
+  mixin(ClientLimitGuard);
+  return ClientLimitGuard;
+}
+
+/** The parameter is optional, because an application may have two copies of Nest's packages. */
+function injectModules(target: Type, parameter: number): void {
+  Inject(ModulesContainer)(target, undefined, parameter);
+  Optional()(target, undefined, parameter);
 }
 
 /** Returns the HTTP request of a GraphQL handler, which Nest puts in its context, or another handler's first argument. */
@@ -58,33 +90,19 @@ function underlyingRequest(context: ExecutionContext): unknown {
   return (isGraphQL ? context.getArgByIndex<{ req?: object } | undefined>(2)?.req : context.getArgByIndex(0)) ?? {};
 }
 
-/** For each client, the controller that has first used a default name. */
-const controllers = new WeakMap<Drossel, Map<string, Type>>();
-
-/** Warns if two controllers have one name. Numbering them as requests arrive would differ between instances. */
-function warnIfShared(drossel: Drossel, name: string, controller: Type): void {
-  const byName = controllers.get(drossel) ?? new Map<string, Type>();
-  const first = byName.get(name) ?? controller;
-  controllers.set(drossel, byName.set(name, first));
-  if (first !== controller) {
-    warnOnce(drossel, `two controllers of one name share the counts of ${name}: give each limit the option policy`);
-  }
-}
-
 class LimitGuard<R extends object> implements CanActivate {
   readonly #drossel: Drossel;
-  readonly #unnamedRate: string | undefined;
+  readonly #listed: object;
   readonly #decide: ReturnType<typeof guard<R>>;
   readonly #skip: LimitOptions<R>["skip"];
 
-  constructor(drossel: Drossel, options: LimitOptions<R>, line: string) {
+  /** `listed` is what `limit` has returned. */
+  constructor(drossel: Drossel, options: LimitOptions<R>, line: string, listed: object) {
     if ("onDeny" in options) {
       throw new TypeError("drossel: a NestJS guard has no option onDeny; use an exception filter");
     }
     this.#drossel = drossel;
-    if (options.rate && !options.policy) {
-      this.#unnamedRate = typeof options.rate === "string" ? options.rate : "dynamic";
-    }
+    this.#listed = listed;
     this.#decide = guard(drossel, options, line);
     this.#skip = options.skip;
   }
@@ -99,10 +117,7 @@ class LimitGuard<R extends object> implements CanActivate {
     const request = context.switchToHttp().getRequest<R & NestRequest>();
     const reply = context.switchToHttp().getResponse<ServerResponse | FastifyReply>();
     const response = "raw" in reply ? reply.raw : reply;
-    const scope = `${context.getClass().name}.${context.getHandler().name}`;
-    if (this.#unnamedRate) {
-      warnIfShared(this.#drossel, rateName(this.#unnamedRate, scope), context.getClass());
-    }
+    const scope = scopeOf(this.#drossel, this.#listed, context.getClass(), context.getHandler().name);
     const { status, headers, body = "", stale, ender } = await this.#decide(request, {
       method: request.method,
       host: request.hostname,

@@ -1,6 +1,7 @@
 // Needs a new daemon with ../daemon/limits.yaml, whose URL is in LIMITER_URL.
 
-import { type CanActivate, Controller, Get, type INestApplication, UseGuards } from "@nestjs/common";
+import { type CanActivate, Controller, Get, type INestApplication, type Provider, type Type, UseGuards } from "@nestjs/common";
+import { APP_GUARD } from "@nestjs/core";
 import { ExecutionContextHost } from "@nestjs/core/helpers/execution-context-host";
 import { ExpressAdapter } from "@nestjs/platform-express";
 import { FastifyAdapter } from "@nestjs/platform-fastify";
@@ -49,7 +50,7 @@ it("asks skip before it refuses a GraphQL handler", async () => {
   await expect(skipping("/other").canActivate(context)).rejects.toThrow("limits HTTP routes");
 });
 
-it("warns if two controllers of one name share a default name", async () => {
+it("warns if it cannot see the modules, and two controllers share a default name", async () => {
   const warn = jest.spyOn(console, "warn").mockImplementation(() => {});
   const guard = limit(new FakeDrossel(), { rate: "5/min" });
   const incoming = { method: "GET", hostname: "a", originalUrl: "/", ip: "192.0.2.1", headers: {} };
@@ -59,6 +60,54 @@ it("warns if two controllers of one name share a default name", async () => {
     expect(warn).toHaveBeenCalledTimes(warnings);
   }
   warn.mockRestore();
+});
+
+describe("controllers of one name", () => {
+  type Guard = CanActivate | Type<CanActivate>;
+  const fake = new FakeDrossel();
+  const five = { rate: "5/min" };
+  const shared = limit(fake, five);
+  const [plain, second] = ["5/min:Users.list", "5/min:Users.list:2"];
+
+  function version(path: string, guards: Guard[]): Type {
+    @Controller(path)
+    class Users {
+      @Get()
+      @UseGuards(...guards)
+      list() {}
+    }
+    return Users;
+  }
+
+  it.each<[string, Guard[], Guard[], Provider[], (string | undefined)[]]>([
+    ["injected guards", [limit(five)], [limit(five)], [], [plain, second]],
+    ["guards with a client", [limit(fake, five)], [limit(fake, { rate: "5 / min" })], [], [plain, second]],
+    ["one guard at both", [shared], [shared], [], [plain, second]],
+    ["a global guard", [], [], [{ provide: APP_GUARD, useClass: limit(five) }], [plain, second]],
+    ["other rates", [limit({ rate: "9/min" })], [limit(five)], [], ["9/min:Users.list", plain]],
+    ["one without a guard", [], [limit(five)], [], [undefined, plain]],
+    ["a common name", [limit({ ...five, policy: "users" })], [limit({ ...five, policy: "users" })], [], ["users", "users"]],
+  ])("%s", async (_, first, other, global, names) => {
+    for (const order of [[0, 1], [1, 0]]) {
+      const controllers = [version("v0", first), version("v1", other)];
+      const providers = [{ provide: Drossel, useValue: fake }, ...global];
+      app = (await Test.createTestingModule({ controllers, providers }).compile()).createNestApplication();
+      await app.init();
+      for (const i of order) {
+        const before = fake.calls.length;
+        await get(`/v${i}`, "").expect(200);
+        expect(fake.calls[before]?.policy).toBe(names[i]);
+      }
+      await app.close();
+    }
+  });
+
+  it("applies a guard from useGlobalGuards", async () => {
+    app = (await Test.createTestingModule({ controllers: [version("v0", [])] }).compile()).createNestApplication();
+    await app.useGlobalGuards(limit(new FakeDrossel().deny(), five)).init();
+    await get("/v0", "").expect(429);
+    await app.close();
+  });
 });
 
 describe.each([["express", ExpressAdapter], ["fastify", FastifyAdapter]])("%s", (user, Adapter) => {
