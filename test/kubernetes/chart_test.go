@@ -75,6 +75,30 @@ func testOwnSecrets(n *namespace) {
 		"drossel_detached 0")
 }
 
+// testRollbacks: no rollback brings a replaced admin token back. No pod runs.
+func testRollbacks(n *namespace) {
+	key := func(name string) string {
+		return n.sh("kubectl get secret drossel-keys -o jsonpath={.data." + name + "} | base64 -d")
+	}
+	const idle = "--set replicas=0"
+	n.sh(install + idle)
+	secret := key("secret")
+	n.sh(upgrade + "--set zone=a")
+	n.sh(`kubectl patch secret drossel-keys -p '{"stringData": {"admin-token": "drossel_edited"}}'; helm rollback drossel 1`)
+	if token := key("admin-token"); token != "drossel_edited" {
+		n.Errorf("the token is %q after a rollback over its edit", token)
+	}
+	n.sh("kubectl create secret generic own --from-literal=admin-token=drossel_own")
+	n.sh(upgrade + "--set adminToken.existingSecret=own; helm rollback drossel 1")
+	if token := key("admin-token"); !strings.HasPrefix(token, "drossel_unused_") {
+		n.Errorf("the token is %q after a rollback over its move", token)
+	}
+	n.sh("helm uninstall drossel;" + install + idle)
+	if key("secret") != secret || secret == "" {
+		n.Error("the cluster's secret has changed")
+	}
+}
+
 // testCorrections breaks an installation and then two upgrades, and corrects each with one command.
 func testCorrections(n *namespace, kind string) {
 	workload := strings.ToLower(kind) + "/drossel"
@@ -112,6 +136,9 @@ func testPreviousChart(n *namespace) {
 	n.wantAdmitted("ann", 10)
 	n.sh(upgrade)
 	n.sh("helm upgrade drossel cmd/release/chart" + small + quota("quota", 10))
+	n.awaitReady(3)
+	n.wantAdmitted("ann", 0)
+	n.sh("helm rollback drossel 1")
 	n.awaitReady(3)
 	n.wantAdmitted("ann", 0)
 }

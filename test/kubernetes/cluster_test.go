@@ -30,6 +30,7 @@ func TestCluster(t *testing.T) {
 	for name, test := range map[string]func(*namespace){
 		"guide":       testGuide,
 		"own-secrets": testOwnSecrets,
+		"rollbacks":   testRollbacks,
 		"upgrades":    testUpgrades,
 		"single":      testOneReplica,
 		"previous":    testPreviousChart,

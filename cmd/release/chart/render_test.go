@@ -2,6 +2,7 @@ package chart
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"io"
 	"maps"
@@ -151,6 +152,15 @@ var apiVersions = map[string]string{
 // texts returns what the templates make, by their names.
 func texts(t *testing.T, values string, have ...metav1.Object) (map[string]string, error) {
 	t.Helper()
+	return textsBy(t, "v4.2.0", values, have...)
+}
+
+// withoutAPI stands for helm template in textsBy.
+const withoutAPI = ""
+
+// textsBy is texts for a version of Helm.
+func textsBy(t *testing.T, version, values string, have ...metav1.Object) (map[string]string, error) {
+	t.Helper()
 	ours, err := loader.Load(".")
 	if err != nil {
 		t.Fatal(err)
@@ -160,9 +170,14 @@ func texts(t *testing.T, values string, have ...metav1.Object) (map[string]strin
 		t.Fatalf("%v:\n%s", err, values)
 	}
 	options := common.ReleaseOptions{Name: "drossel", Namespace: "limits", IsInstall: len(have) == 0, IsUpgrade: len(have) > 0}
-	all, err := util.ToRenderValues(ours, given, options, nil)
+	capabilities := common.DefaultCapabilities.Copy()
+	capabilities.HelmVersion.Version = cmp.Or(version, "v4.2.0")
+	all, err := util.ToRenderValues(ours, given, options, capabilities)
 	if err != nil {
 		return nil, err
+	}
+	if version == withoutAPI {
+		return engine.Render(ours, all)
 	}
 	return engine.RenderWithClientProvider(ours, all, objects{have: have})
 }
@@ -180,6 +195,11 @@ func (o objects) GetClientFor(_, kind string) (dynamic.NamespaceableResourceInte
 }
 
 func (o objects) Namespace(string) dynamic.ResourceInterface { return o }
+
+// List tells the chart that it has the API. The chart reads no items.
+func (o objects) List(context.Context, metav1.ListOptions) (*unstructured.UnstructuredList, error) {
+	return new(unstructured.UnstructuredList), nil
+}
 
 func (o objects) Get(_ context.Context, name string, _ metav1.GetOptions, _ ...string) (*unstructured.Unstructured, error) {
 	for _, have := range o.have {

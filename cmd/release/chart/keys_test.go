@@ -1,0 +1,67 @@
+package chart
+
+import (
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
+)
+
+// TestKeysStayOutOfRevisions: a rollback restores whatever is in a manifest, and runs no hook of an installation or upgrade.
+func TestKeysStayOutOfRevisions(t *testing.T) {
+	secret := func(name, annotation, token string) *corev1.Secret {
+		s := &corev1.Secret{Data: map[string][]byte{"secret": []byte("kept"), "admin-token": []byte(token)}}
+		s.Name, s.Annotations = name, map[string]string{annotation: "any"}
+		return s
+	}
+	type have = []metav1.Object
+	const (
+		nowhere, manifest, before, after = "nowhere", "", "pre-install,pre-upgrade", "post-upgrade"
+
+		moved = "adminToken: {existingSecret: own}"
+		both  = moved + "\nclusterSecret: {existingSecret: own}"
+	)
+	keys := func(token string) *corev1.Secret { return secret("drossel-keys", "helm.sh/hook", token) }
+	earlier, own := secret("drossel-keys", "meta.helm.sh/release-name", "old"), secret("own", "any", "new\n")
+	for name, tt := range map[string]struct {
+		helm, values string
+		have         have
+		where, token string
+	}{
+		"installation":             {"v3.19.0", "", nil, before, "drossel_"},
+		"installation, own token":  {"v4.2.0", moved, nil, before, "drossel_unused_"},
+		"upgrade":                  {"v3.19.0", "", have{keys("old")}, nowhere, ""},
+		"deleted token":            {"v4.2.0", "", have{keys("")}, before, "drossel_"},
+		"without the API":          {withoutAPI, "", nil, manifest, "drossel_"},
+		"earlier chart":            {"v4.2.0", "", have{earlier}, nowhere, ""},
+		"earlier chart, old Helm":  {"v4.1.4", "", have{earlier}, manifest, "old"},
+		"move":                     {"v4.2.0", moved, have{keys("old"), own}, after, "drossel_unused_"},
+		"move of both":             {"v4.2.0", both, have{keys("old"), own}, after, "drossel_unused_"},
+		"move of the same token":   {"v4.2.0", both, have{keys("new"), own}, nowhere, ""},
+		"move to a missing Secret": {"v4.2.0", moved, have{keys("old")}, nowhere, ""},
+		"upgrade after a move":     {"v4.2.0", moved, have{keys("drossel_unused_1"), own}, nowhere, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			all, err := textsBy(t, tt.helm, tt.values, tt.have...)
+			if err != nil {
+				t.Fatal(err)
+			}
+			var got corev1.Secret
+			if err := yaml.UnmarshalStrict([]byte(all["drossel/templates/keys.yaml"]), &got); err != nil {
+				t.Fatal(err)
+			}
+			where := got.Annotations["helm.sh/hook"]
+			if got.Name == "" {
+				where = nowhere
+			}
+			if token := string(got.Data["admin-token"]); where != tt.where || !strings.HasPrefix(token, tt.token) {
+				t.Errorf("the token %q is in %q, want %q in %q", token, where, tt.token, tt.where)
+			}
+			if where != nowhere && tt.have != nil && string(got.Data["secret"]) != "kept" {
+				t.Errorf("the cluster's secret has changed to %q", got.Data["secret"])
+			}
+		})
+	}
+}
