@@ -7,7 +7,7 @@ type Gap struct {
 	// "price" if calls have usage without a price, "unmatched" if requests match no policy or narrowly
 	// miss one, or "refused" if a listener refuses a caller. Behind Envoy it is also "descriptor" if the
 	// policy's attributes arrive separately, "after" for zero hits without cost.after, or "hits" for a charge
-	// without hits.
+	// without hits, or hits that count in two units.
 	Kind string `json:"kind"`
 	// Policy is empty unless the gap concerns one. For "unmatched" it is the nearest.
 	Policy string `json:"policy,omitempty"`

@@ -77,6 +77,10 @@ var usualMistakes = []setup{
 	{name: "zero hits without after", policies: "p: {key: [ip], limits: {requests: 1000/d}}", warning: "zero hits",
 		descriptors: `{hits_addend: {number: 0}, actions: [{remote_address: {}}]}, {apply_on_stream_done: true, ` +
 			`hits_addend: {format: "%RESP(x-output-tokens)%"}, actions: [{remote_address: {}}]}`},
+	{name: "tokens as requests", warning: "same hits as tokens",
+		policies: strings.Replace(tokenBudget, "1000", "1M", 1) + ", calls: {key: [ip], limits: {requests: 1M/d}}",
+		descriptors: `{actions: [{remote_address: {}}]}, {apply_on_stream_done: true, ` +
+			`hits_addend: {format: "%RESP(x-output-tokens)%"}, actions: [{remote_address: {}}]}`},
 	{name: "wrong host", gateway: "nginx", policies: "p: {when: {host: api.example}, key: [ip], " + twoADay + "}",
 		warning: `when: {host: "api.example"}`},
 	{name: "route with a parameter", policies: "p: {when: {route: '/users/{id}'}, key: [ip], " + twoADay + "}", limited: true},

@@ -56,8 +56,8 @@ func mergeCharges(set *policy.Set, checks checkSet) checkSet {
 
 // interpret sets the phases and units of the checks. Those that may follow the response are charged in
 // any case. In case they precede the request after all, interpret returns a look for each, which decides
-// the answer. The indexes of the looks refer to descriptors.
-func (s *Service) interpret(set *policy.Set, in *rls.RateLimitRequest, checks checkSet) (looks checkSet) {
+// the answer. The indexes of the looks refer to descriptors. isGuess reports that the number of requests is unknown.
+func (s *Service) interpret(set *policy.Set, in *rls.RateLimitRequest, checks checkSet) (looks checkSet, isGuess bool) {
 	for i := range checks.reqs {
 		req, d := &checks.reqs[i], in.GetDescriptors()[checks.indexes[i]]
 		if req.Limit != nil && set.APIKeys() != nil {
@@ -96,11 +96,11 @@ func (s *Service) interpret(set *policy.Set, in *rls.RateLimitRequest, checks ch
 				req.Phase = policy.Completion
 			}
 		}
-		if req.Limit == nil && set.HasUnits() {
-			s.inferUnits(req, matching)
+		if req.Limit == nil && set.HasUnits() && s.inferUnits(req, matching) {
+			isGuess = true
 		}
 	}
-	return looks
+	return looks, isGuess
 }
 
 // candidates returns the policies that may decide a descriptor. Its API key is not verified yet, so that
@@ -127,35 +127,36 @@ func candidates(set *policy.Set, req *policy.Request) []*policy.Policy {
 var anyOwner = &policy.APIKey{User: "any", Tenant: "any", Tier: "any"}
 
 // inferUnits makes the hits of req count in the unit of each policy that has only one. If other policies
-// count the hits as requests, that takes cost.after.
-func (s *Service) inferUnits(req *policy.Request, matching []*policy.Policy) {
+// count the hits as requests, that takes cost.after. It reports whether the hits may be tokens of a request that an
+// earlier call has counted.
+func (s *Service) inferUnits(req *policy.Request, matching []*policy.Policy) (mayBeLate bool) {
 	hits := req.Cost
 	areRequests := slices.ContainsFunc(matching, func(p *policy.Policy) bool {
 		return slices.Contains(p.For(req).CostUnits(nil), policy.Requests)
 	})
-	mayBeLate := false
 	for _, p := range matching {
 		units := unitsOf(p, req)
-		switch {
-		case !slices.ContainsFunc(units, isTokenUnit):
+		if !slices.ContainsFunc(units, isTokenUnit) {
 			continue
+		}
+		mayBeLate = mayBeLate || p.CostAfter && !req.Refund
+		switch {
 		case len(units) > 1 || areRequests && !p.CostAfter:
 			s.warnOnce(p, "Envoy's hits count only as requests, so the policy's other limits are not charged: "+
 				"name their unit in a descriptor entry "+ChargeEntry+", and set cost: {after: true}")
-			continue
 		case req.Costs == nil:
 			req.Costs = map[string]int64{units[0]: hits}
 		default:
 			req.Costs[units[0]] = hits
 		}
-		mayBeLate = mayBeLate || p.CostAfter
 	}
 	if req.Costs != nil && !areRequests {
 		req.Cost = 1
 	}
-	if mayBeLate && hits > 1 && !req.Refund {
+	if mayBeLate && hits > 1 && req.Costs != nil {
 		s.warnOfExtraRequests(req, matching)
 	}
+	return mayBeLate
 }
 
 func isTokenUnit(unit string) bool { return unit != policy.Requests }
@@ -183,7 +184,7 @@ func (s *Service) warnOfExtraRequests(req *policy.Request, matching []*policy.Po
 			s.warnOnce(p, "the policy counts hits as requests that another policy counts as tokens: "+
 				"if Envoy sends them after the response, name their unit in a descriptor entry "+ChargeEntry)
 		case slices.Contains(p.MeteredUnits(), policy.Requests):
-			s.warnOnce(p, "a charge of tokens is also billed as a request: if Envoy sends a hit before the request too, "+
+			s.warnOnce(p, "a charge of tokens is also billed as a request, marked estimated: if Envoy sends a hit before the request too, "+
 				"name the charge's unit in a descriptor entry "+ChargeEntry+", or leave requests out of usage.units")
 		}
 	}

@@ -103,7 +103,10 @@ func (s *Service) ShouldRateLimit(ctx context.Context, in *rls.RateLimitRequest)
 	if source, ok := s.lim.(interface{ Policies() *policy.Set }); ok {
 		set := source.Policies()
 		checks = mergeCharges(set, checks)
-		looks = s.interpret(set, in, checks)
+		var isGuess bool
+		if looks, isGuess = s.interpret(set, in, checks); isGuess {
+			ctx = policy.AsEstimate(ctx)
+		}
 		if set.APIKeys() != nil && !slices.ContainsFunc(checks.reqs, func(r policy.Request) bool { return r.Refund }) {
 			ctx, owner = policy.WithIdentity(ctx)
 		}

@@ -134,6 +134,10 @@ func (f *findings) describe(n Need) (overview.Gap, bool) {
 		g.Fact = fmt.Sprintf("Envoy asks policy %q with zero hits, which consume nothing. "+
 			"A later charge that does not fit is dropped, so the limit may never deny.", n.Policy)
 		g.Remedy = "If Envoy charges after the response, add cost: {after: true} to the policy. Otherwise remove hits_addend."
+	case HitsUnit:
+		g.Fact = fmt.Sprintf("Policy %q counts Envoy's hits as requests, and another policy counts the same hits as tokens.", n.Policy)
+		g.Remedy = "If Envoy sends them after the response, add the entry drossel_charge with their unit to that descriptor. " +
+			"If they are weights, give each policy a descriptor of its own."
 	case Together:
 		g.Fact = fmt.Sprintf("Policy %q has %s, but Envoy sends these attributes in separate descriptors, "+
 			"so it never applies.", n.Policy, describePolicy(p))

@@ -69,6 +69,12 @@ func (s *sample) has(name string) bool {
 		})
 }
 
+// countsHitsTwice reports whether v limits Envoy's hits as requests, while a policy with cost.after charges them as tokens.
+func (s *sample) countsHitsTwice(v *policy.Policy) bool {
+	return s.chargesAfter && s.req.Cost > 1 && s.req.Costs != nil && isDescriptor(s.req) &&
+		slices.Contains(v.CostUnits(nil), policy.Requests)
+}
+
 func (w *Watcher) sample(class int, req *policy.Request, known map[string]int64) {
 	if req.Limit != nil || req.Refund || !w.take(class) {
 		return
@@ -131,6 +137,9 @@ func (w *Watcher) notePolicy(s *sample, v *policy.Policy) bool {
 		// Beside a policy with cost.after, Envoy's service adds checks without hits itself.
 		if isDescriptor(s.req) && !v.CostAfter && (s.req.CheckOnly || s.chargesAfter) {
 			w.note(Need{Kind: After, Policy: v.Name}, !s.req.CheckOnly)
+		}
+		if s.countsHitsTwice(v) {
+			w.note(Need{Kind: HitsUnit, Policy: v.Name}, false)
 		}
 	}
 	w.note(Need{Kind: Match, Policy: v.Name}, true)

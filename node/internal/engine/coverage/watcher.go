@@ -55,6 +55,7 @@ const (
 	Match     Kind = "match"      // any request; missing it is no gap, but makes a Mismatch more suspicious
 	Together  Kind = "descriptor" // an Envoy descriptor with all attributes of its when and key
 	After     Kind = "after"      // cost.after, because Envoy sends zero hits
+	HitsUnit  Kind = "hits"       // a unit for Envoy's hits, which count as requests here and as tokens elsewhere
 )
 
 // A Need is something without which a limit does not apply.

@@ -110,7 +110,7 @@ func TestSumTakesOnlyPlainChecks(t *testing.T) {
 // together meters a group of one summed and one exact request.
 func (f *fixture) together(user string, second policy.Result) (refuse bool) {
 	reqs := []policy.Request{{Policy: "summed", Key: user}, {Policy: "exact", Key: user, Cost: 2}}
-	return f.usage.Together(f.set, nil, reqs, []policy.Result{{Decision: admitted("summed")}, second})
+	return f.usage.Together(f.set, nil, reqs, []policy.Result{{Decision: admitted("summed")}, second}, false)
 }
 
 func TestTogetherBillsAllOrNone(t *testing.T) {
