@@ -1,91 +1,105 @@
-// Default names of the rates in NestJS guards. Controllers may have equal names, as in two versions of an API.
+// Names the handlers of NestJS, so that each has its own counts and all instances of an application agree.
 
 import type { Type } from "@nestjs/common";
-import type { ModulesContainer } from "@nestjs/core";
+import { ModulesContainer } from "@nestjs/core";
 
 import type { Drossel } from "./client.js";
-import type { LimitOptions } from "./limit-options.js";
-import { rateName } from "./rate-names.js";
 import { warnOnce } from "./warnings.js";
 
-/** The key of the metadata in which `@UseGuards` lists its arguments. */
-const GUARDS = "__guards__";
-
 /** Nest loads reflect-metadata, which adds this method. */
-const metadata = Reflect as unknown as { getMetadata(key: string, target: object): object[] | undefined };
+const metadata = Reflect as unknown as { getMetadata(key: "path", target: object): string | string[] | undefined };
 
-/** For each guard with an unnamed rate, that rate. */
-const rates = new WeakMap<object, string>();
+/** The names that `mixin()` makes up in each process: 21 hex digits, or a UUID in earlier versions. */
+const RANDOM_NAME = /^(?:[0-9a-f]{21}|[0-9a-f]{8}-[0-9a-f-]{27})$/;
 
 /** For each controller, those of its name that precede it in the application's modules. */
 const predecessors = new WeakMap<Type, Type[]>();
 
-/** The applications whose controllers are in `predecessors`. */
-const known = new WeakSet<ModulesContainer>();
+/** The modules of the applications whose controllers are not yet in `predecessors`. */
+const unread = new Set<WeakRef<ModulesContainer>>();
+const seen = new WeakSet<ModulesContainer>();
+
+// Nest shows its modules only to guards that it creates, so notice them as they are added.
+const modulesPrototype = ModulesContainer.prototype;
+const addModule = Reflect.get(modulesPrototype, "set");
+modulesPrototype.set = function (this: ModulesContainer, token, module) {
+  if (!seen.has(this)) {
+    seen.add(this);
+    unread.add(new WeakRef(this));
+  }
+  return addModule.call(this, token, module);
+};
 
 /** For each client, the controller that has first used a default name. */
 const firstUsers = new WeakMap<Drossel, Map<string, Type>>();
 
-export function noteRate<R>(guard: object, { rate, policy }: LimitOptions<R>): void {
-  if (rate && !policy) {
-    rates.set(guard, rateName(typeof rate === "string" ? rate : "dynamic", ""));
-  }
-}
-
-/** Orders the controllers as the modules list them, which all instances agree on, unlike the order of requests. */
-export function noteControllers(modules: ModulesContainer | undefined): void {
-  if (!modules || known.has(modules)) {
-    return;
-  }
-  known.add(modules);
+/** Orders the controllers as the modules list them. The order of requests would differ between instances. */
+function orderControllers(modules: ModulesContainer): void {
   const byName = new Map<string, Type[]>();
   for (const module of modules.values()) {
     for (const { metatype } of module.controllers.values()) {
       const controller = metatype as Type;
-      const namesakes = byName.get(controller.name) ?? [];
+      const name = controllerName(controller);
+      const namesakes = byName.get(name) ?? [];
       if (!namesakes.includes(controller)) {
-        predecessors.set(controller, namesakes);
-        byName.set(controller.name, [...namesakes, controller]);
+        predecessors.set(controller, predecessors.get(controller) ?? namesakes); // the first application with it decides
+        byName.set(name, [...namesakes, controller]);
       }
     }
   }
 }
 
-/** Returns the guards that are listed at a controller or its handler, or undefined if it has no such handler. */
-function guardsOf(controller: Type, handlerName: string): object[] | undefined {
-  const handler: unknown = (controller.prototype as Record<string, unknown>)[handlerName];
-  if (typeof handler !== "function") {
-    return undefined;
+/** Returns undefined if the controller's application was created before this module was loaded. */
+function predecessorsOf(controller: Type): Type[] | undefined {
+  for (const reference of unread) {
+    if (predecessors.has(controller)) {
+      break;
+    }
+    const modules = reference.deref();
+    if (modules) {
+      orderControllers(modules);
+    }
+    if (!modules || predecessors.has(controller)) { // another application may be incomplete
+      unread.delete(reference);
+    }
   }
-  return [controller, handler].flatMap((target) => metadata.getMetadata(GUARDS, target) ?? []);
+  return predecessors.get(controller);
 }
 
-/** Returns the scope of a guard's rate at a handler. It ends in a number if an earlier handler would have the same counts. */
-export function scopeOf(drossel: Drossel, guard: object, controller: Type, handlerName: string): string {
-  const scope = `${controller.name}.${handlerName}`;
-  const rate = rates.get(guard);
-  if (rate === undefined) {
-    return scope;
-  }
-  const earlier = predecessors.get(controller);
-  if (!earlier) {
-    warnIfShared(drossel, `${rate}:${scope}`, controller);
-    return scope;
-  }
-  const rivals = earlier.filter((other) => {
-    const isGlobal = !guardsOf(controller, handlerName)?.includes(guard);
-    const guards = guardsOf(other, handlerName);
-    return guards && (isGlobal || guards.some((listed) => rates.get(listed) === rate));
-  });
-  return rivals.length === 0 ? scope : `${scope}:${rivals.length + 1}`;
+function controllerName(controller: Type): string {
+  const { name } = controller;
+  return RANDOM_NAME.test(name) ? String(metadata.getMetadata("path", controller)) : name;
 }
 
-/** Warns if two controllers have one name, in an application that has not shown its modules to any guard. */
-function warnIfShared(drossel: Drossel, name: string, controller: Type): void {
+/** Returns the name of the method. A decorator may have replaced its function by one with another name, or none. */
+function methodName(controller: Type, handler: { name: string }): string {
+  const isHandler = (owner: object, name: string): boolean => Object.getOwnPropertyDescriptor(owner, name)?.value === handler;
+  for (let owner = controller.prototype as object | null; owner; owner = Object.getPrototypeOf(owner) as object | null) {
+    const name = isHandler(owner, handler.name) ? handler.name : Object.getOwnPropertyNames(owner).find(isHandler.bind(null, owner));
+    if (name !== undefined) {
+      return name;
+    }
+  }
+  return handler.name;
+}
+
+/** Returns the scope of a rate at a handler. It ends in a number if an earlier handler has the same name. */
+export function scopeOf(controller: Type, handler: { name: string }): string {
+  const method = methodName(controller, handler);
+  const scope = `${controllerName(controller)}.${method}`;
+  const earlier = predecessorsOf(controller)?.filter((other) => method in other.prototype).length;
+  return earlier ? `${scope}:${earlier + 1}` : scope;
+}
+
+/** Warns if two controllers use one name. They do only if their modules are unknown. */
+export function warnIfShared(drossel: Drossel, name: string, controller: Type): void {
+  if (predecessors.has(controller)) {
+    return;
+  }
   const byName = firstUsers.get(drossel) ?? new Map<string, Type>();
   const first = byName.get(name) ?? controller;
   firstUsers.set(drossel, byName.set(name, first));
   if (first !== controller) {
-    warnOnce(drossel, `two controllers of one name share the counts of ${name}: provide the guard as APP_GUARD, with useClass`);
+    warnOnce(drossel, `two controllers of one name share the counts of ${name}: import drossel/nestjs before you create the application`);
   }
 }

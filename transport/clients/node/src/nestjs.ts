@@ -1,13 +1,13 @@
 import type { IncomingHttpHeaders, ServerResponse } from "node:http";
 
-import { type CanActivate, type ExecutionContext, HttpException, Inject, mixin, Optional, type Type } from "@nestjs/common";
-import { ModulesContainer } from "@nestjs/core";
+import { type CanActivate, type ExecutionContext, HttpException, Inject, mixin, type Type } from "@nestjs/common";
 
 import { Drossel } from "./client.js";
 import { isClosed } from "./connection.js";
 import { guard } from "./guard.js";
 import type { LimitOptions } from "./limit-options.js";
-import { noteControllers, noteRate, scopeOf } from "./nestjs-names.js";
+import { scopeOf, warnIfShared } from "./nestjs-names.js";
+import { rateName } from "./rate-names.js";
 import { patternOf } from "./route-pattern.js";
 import { callerLine } from "./route-rate.js";
 import { onEnd } from "./server-response.js";
@@ -39,49 +39,17 @@ export function limit<R extends object>(
   second: LimitOptions<R> = {},
 ): CanActivate | Type<CanActivate> {
   const line = callerLine(1);
-  return "check" in first ? guardWithClient(first, second, line) : guardWithProvider(first, line);
-}
-
-function guardWithProvider<R extends object>(options: LimitOptions<R>, line: string): Type<CanActivate> {
+  if ("check" in first) {
+    return new LimitGuard(first, second, line);
+  }
+  const options = first;
   class InjectedLimitGuard extends LimitGuard<R> {
-    constructor(drossel: Drossel, modules?: ModulesContainer) {
-      super(drossel, options, line, InjectedLimitGuard);
-      noteControllers(modules);
+    constructor(drossel: Drossel) {
+      super(drossel, options, line);
     }
   }
   Inject(Drossel)(InjectedLimitGuard, undefined, 0);
-  injectModules(InjectedLimitGuard, 1);
-  noteRate(InjectedLimitGuard, options);
   return mixin<CanActivate>(InjectedLimitGuard);
-}
-
-/** The result is a class with a static guard, because Nest shows its modules only to what it instantiates. */
-function guardWithClient<R extends object>(drossel: Drossel, options: LimitOptions<R>, line: string): CanActivate {
-  class ClientLimitGuard implements CanActivate {
-    static readonly #guard = new LimitGuard(drossel, options, line, this);
-
-    static canActivate(context: ExecutionContext): Promise<boolean> {
-      return ClientLimitGuard.#guard.canActivate(context);
-    }
-
-    constructor(modules?: ModulesContainer) {
-      noteControllers(modules);
-    }
-
-    canActivate(context: ExecutionContext): Promise<boolean> {
-      return ClientLimitGuard.canActivate(context);
-    }
-  }
-  injectModules(ClientLimitGuard, 0);
-  noteRate(ClientLimitGuard, options);
-  mixin(ClientLimitGuard);
-  return ClientLimitGuard;
-}
-
-/** The parameter is optional, because an application may have two copies of Nest's packages. */
-function injectModules(target: Type, parameter: number): void {
-  Inject(ModulesContainer)(target, undefined, parameter);
-  Optional()(target, undefined, parameter);
 }
 
 /** Returns the HTTP request of a GraphQL handler, which Nest puts in its context, or another handler's first argument. */
@@ -92,17 +60,18 @@ function underlyingRequest(context: ExecutionContext): unknown {
 
 class LimitGuard<R extends object> implements CanActivate {
   readonly #drossel: Drossel;
-  readonly #listed: object;
+  readonly #unnamedRate: string | undefined;
   readonly #decide: ReturnType<typeof guard<R>>;
   readonly #skip: LimitOptions<R>["skip"];
 
-  /** `listed` is what `limit` has returned. */
-  constructor(drossel: Drossel, options: LimitOptions<R>, line: string, listed: object) {
+  constructor(drossel: Drossel, options: LimitOptions<R>, line: string) {
     if ("onDeny" in options) {
       throw new TypeError("drossel: a NestJS guard has no option onDeny; use an exception filter");
     }
     this.#drossel = drossel;
-    this.#listed = listed;
+    if (options.rate && !options.policy) {
+      this.#unnamedRate = typeof options.rate === "string" ? options.rate : "dynamic";
+    }
     this.#decide = guard(drossel, options, line);
     this.#skip = options.skip;
   }
@@ -117,7 +86,10 @@ class LimitGuard<R extends object> implements CanActivate {
     const request = context.switchToHttp().getRequest<R & NestRequest>();
     const reply = context.switchToHttp().getResponse<ServerResponse | FastifyReply>();
     const response = "raw" in reply ? reply.raw : reply;
-    const scope = scopeOf(this.#drossel, this.#listed, context.getClass(), context.getHandler().name);
+    const scope = scopeOf(context.getClass(), context.getHandler());
+    if (this.#unnamedRate) {
+      warnIfShared(this.#drossel, rateName(this.#unnamedRate, scope), context.getClass());
+    }
     const { status, headers, body = "", stale, ender } = await this.#decide(request, {
       method: request.method,
       host: request.hostname,

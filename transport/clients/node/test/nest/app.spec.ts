@@ -1,7 +1,9 @@
 // Needs a new daemon with ../daemon/limits.yaml, whose URL is in LIMITER_URL.
 
-import { type CanActivate, Controller, Get, type INestApplication, type Provider, type Type, UseGuards } from "@nestjs/common";
-import { APP_GUARD } from "@nestjs/core";
+import {
+  type CanActivate, Controller, Get, type INestApplication, Inject, Injectable, mixin, type Provider, type Type, UseGuards,
+} from "@nestjs/common";
+import { APP_GUARD, Reflector } from "@nestjs/core";
 import { ExecutionContextHost } from "@nestjs/core/helpers/execution-context-host";
 import { ExpressAdapter } from "@nestjs/platform-express";
 import { FastifyAdapter } from "@nestjs/platform-fastify";
@@ -62,14 +64,12 @@ it("warns if it cannot see the modules, and two controllers share a default name
   warn.mockRestore();
 });
 
-describe("controllers of one name", () => {
-  type Guard = CanActivate | Type<CanActivate>;
+describe("default names", () => {
   const fake = new FakeDrossel();
   const five = { rate: "5/min" };
-  const shared = limit(fake, five);
   const [plain, second] = ["5/min:Users.list", "5/min:Users.list:2"];
 
-  function version(path: string, guards: Guard[]): Type {
+  function users(path: string, ...guards: (CanActivate | Type<CanActivate>)[]): Type {
     @Controller(path)
     class Users {
       @Get()
@@ -79,34 +79,50 @@ describe("controllers of one name", () => {
     return Users;
   }
 
-  it.each<[string, Guard[], Guard[], Provider[], (string | undefined)[]]>([
-    ["injected guards", [limit(five)], [limit(five)], [], [plain, second]],
-    ["guards with a client", [limit(fake, five)], [limit(fake, { rate: "5 / min" })], [], [plain, second]],
-    ["one guard at both", [shared], [shared], [], [plain, second]],
-    ["a global guard", [], [], [{ provide: APP_GUARD, useClass: limit(five) }], [plain, second]],
-    ["other rates", [limit({ rate: "9/min" })], [limit(five)], [], ["9/min:Users.list", plain]],
-    ["one without a guard", [], [limit(five)], [], [undefined, plain]],
-    ["a common name", [limit({ ...five, policy: "users" })], [limit({ ...five, policy: "users" })], [], ["users", "users"]],
-  ])("%s", async (_, first, other, global, names) => {
-    for (const order of [[0, 1], [1, 0]]) {
-      const controllers = [version("v0", first), version("v1", other)];
-      const providers = [{ provide: Drossel, useValue: fake }, ...global];
+  const wrapped: MethodDecorator = (_target, _key, descriptor: PropertyDescriptor) => {
+    descriptor.value = function () {};
+  };
+
+  @Controller()
+  @UseGuards(limit(fake, five))
+  class Wrapped {
+    @Get("v0") @wrapped a() {}
+    @Get("v1") @wrapped b() {}
+  }
+
+  @Injectable()
+  class Subclass extends limit(five) {
+    constructor(drossel: Drossel, @Inject(Reflector) reflector: Reflector) {
+      super(drossel);
+      expect(reflector).toBeInstanceOf(Reflector);
+    }
+  }
+
+  const global = [{ provide: APP_GUARD, useClass: limit(five) }];
+  const named = { ...five, policy: "users" };
+
+  it.each<[string, Type[], Provider[], string[]]>([
+    ["namesakes", [users("v0", limit(five)), users("v1", limit(five))], [], [plain, second]],
+    ["guards with a client", [users("v0", limit(fake, five)), users("v1", limit(fake, five))], [], [plain, second]],
+    ["a global guard", [users("v0"), users("v1")], global, [plain, second]],
+    ["a global instance", [users("v0"), users("v1")], [{ provide: APP_GUARD, useValue: limit(fake, five) }], [plain, second]],
+    ["a global and a listed guard", [users("v0"), users("v1", limit(five))], global, [plain, second]],
+    ["a subclass", [users("v0", Subclass), users("v1", limit(five))], [], [plain, second]],
+    ["a common name", [users("v0", limit(named)), users("v1", limit(named))], [], ["users", "users"]],
+    ["mixins", ["v0", "v1"].map((path) => mixin(users(path, limit(fake, five)))), [], ["5/min:v0.list", "5/min:v1.list"]],
+    ["wrapped methods", [Wrapped], [], ["5/min:Wrapped.a", "5/min:Wrapped.b"]],
+  ])("%s", async (_, controllers, more, names) => {
+    for (const order of [[1, 0], [0, 1]]) {
+      const providers = [{ provide: Drossel, useValue: fake }, ...more];
       app = (await Test.createTestingModule({ controllers, providers }).compile()).createNestApplication();
       await app.init();
       for (const i of order) {
         const before = fake.calls.length;
         await get(`/v${i}`, "").expect(200);
-        expect(fake.calls[before]?.policy).toBe(names[i]);
+        expect(fake.calls.slice(before).map((call) => call.policy)).toEqual([names[i]]);
       }
       await app.close();
     }
-  });
-
-  it("applies a guard from useGlobalGuards", async () => {
-    app = (await Test.createTestingModule({ controllers: [version("v0", [])] }).compile()).createNestApplication();
-    await app.useGlobalGuards(limit(new FakeDrossel().deny(), five)).init();
-    await get("/v0", "").expect(429);
-    await app.close();
   });
 });
 
