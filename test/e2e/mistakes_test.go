@@ -77,6 +77,11 @@ var usualMistakes = []setup{
 	{name: "zero hits without after", policies: "p: {key: [ip], limits: {requests: 1000/d}}", warning: "zero hits",
 		descriptors: `{hits_addend: {number: 0}, actions: [{remote_address: {}}]}, {apply_on_stream_done: true, ` +
 			`hits_addend: {format: "%RESP(x-output-tokens)%"}, actions: [{remote_address: {}}]}`},
+	{name: "zero hits and a named unit", warning: `"requests", which is never charged`,
+		policies: "p: {key: [ip], cost: {after: true}, limits: {requests: 2/d, output_tokens: 1M/d}}",
+		descriptors: `{hits_addend: {number: 0}, actions: [{remote_address: {}}]}, {apply_on_stream_done: true, ` +
+			`hits_addend: {format: "%RESP(x-output-tokens)%"}, actions: [{remote_address: {}}, ` +
+			`{generic_key: {descriptor_key: drossel_charge, descriptor_value: output_tokens}}]}`},
 	{name: "tokens as requests", warning: "same hits as tokens",
 		policies: strings.Replace(tokenBudget, "1000", "1M", 1) + ", calls: {key: [ip], limits: {requests: 1M/d}}",
 		descriptors: `{actions: [{remote_address: {}}]}, {apply_on_stream_done: true, ` +

@@ -120,6 +120,10 @@ func (f *findings) describe(n Need) (overview.Gap, bool) {
 		g.Fact = fmt.Sprintf("Policy %q limits the unit %q, which is never charged: no caller reports it.", n.Policy, n.Name)
 		g.Remedy = "Send it in the costs of checks or the usage of settlements, or correct the unit. " +
 			"Behind Envoy, set cost: {after: true} and send a descriptor with drossel_charge. Other gateways report no costs."
+		if n.Name == policy.Requests {
+			g.Remedy = "Send a check that consumes its cost. Behind Envoy, zero hits consume nothing, and drossel_charge " +
+				"counts no request: remove hits_addend from the descriptor before the request."
+		}
 	case InFlight:
 		g.Fact = fmt.Sprintf("Policy %q has in_flight or protect, but gets only plain checks, which take no slot.", n.Policy)
 		g.Remedy = "Reserve and settle its requests, as the middleware and the LLM proxy do. Gateways cannot do that."

@@ -245,7 +245,7 @@ func (w *Watcher) noteLimits(s *sample, v *policy.Policy) {
 				w.note(Need{Unit, v.Name, l.Unit}, met)
 			}
 		case v.CostAfter:
-			w.note(Need{Unit, v.Name, policy.Requests}, !req.CheckOnly)
+			w.note(Need{Unit, v.Name, policy.Requests}, !req.CheckOnly && req.RequestCount() > 0)
 		}
 	}
 }
