@@ -18,30 +18,33 @@ func TestKeysStayOutOfRevisions(t *testing.T) {
 	}
 	type have = []metav1.Object
 	const (
-		nowhere, manifest, before, after = "nowhere", "", "pre-install,pre-upgrade", "post-upgrade"
+		nowhere, manifest, hook = "nowhere", "", "pre-install,pre-upgrade"
 
 		moved = "adminToken: {existingSecret: own}"
 		both  = moved + "\nclusterSecret: {existingSecret: own}"
 	)
 	keys := func(token string) *corev1.Secret { return secret("drossel-keys", "helm.sh/hook", token) }
 	earlier, own := secret("drossel-keys", "meta.helm.sh/release-name", "old"), secret("own", "any", "new\n")
+	mounting := func(values string) *corev1.Service { return must(t, values).Service["drossel-nodes"] }
 	for name, tt := range map[string]struct {
 		helm, values string
 		have         have
 		where, token string
 	}{
-		"installation":             {"v3.19.0", "", nil, before, "drossel_"},
-		"installation, own token":  {"v4.2.0", moved, nil, before, "drossel_unused_"},
+		"installation":             {"v3.19.0", "", nil, hook, "drossel_"},
+		"installation, own token":  {"v4.2.0", moved, nil, hook, "drossel_unused_"},
 		"upgrade":                  {"v3.19.0", "", have{keys("old")}, nowhere, ""},
-		"deleted token":            {"v4.2.0", "", have{keys("")}, before, "drossel_"},
+		"deleted token":            {"v4.2.0", "", have{keys("")}, hook, "drossel_"},
 		"without the API":          {withoutAPI, "", nil, manifest, "drossel_"},
 		"earlier chart":            {"v4.2.0", "", have{earlier}, nowhere, ""},
 		"earlier chart, old Helm":  {"v4.1.4", "", have{earlier}, manifest, "old"},
-		"move":                     {"v4.2.0", moved, have{keys("old"), own}, after, "drossel_unused_"},
-		"move of both":             {"v4.2.0", both, have{keys("old"), own}, after, "drossel_unused_"},
+		"move":                     {"v4.2.0", moved, have{keys("old"), own}, hook, "drossel_unused_"},
+		"move of both":             {"v4.2.0", both, have{keys("old"), own}, hook, "drossel_unused_"},
 		"move of the same token":   {"v4.2.0", both, have{keys("new"), own}, nowhere, ""},
-		"move to a missing Secret": {"v4.2.0", moved, have{keys("old")}, nowhere, ""},
-		"upgrade after a move":     {"v4.2.0", moved, have{keys("drossel_unused_1"), own}, nowhere, ""},
+		"move to a late Secret":    {"v4.2.0", moved, have{keys("old")}, hook, "drossel_unused_"},
+		"upgrade after a move":     {"v4.2.0", moved, have{keys("drossel_unused_1"), own, mounting(moved)}, nowhere, ""},
+		"move after a rollback":    {"v4.2.0", moved, have{keys("drossel_unused_1"), own, mounting("")}, hook, "drossel_unused_"},
+		"old Helm after a new one": {"v3.19.0", "", have{earlier, mounting("")}, nowhere, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			all, err := textsBy(t, tt.helm, tt.values, tt.have...)

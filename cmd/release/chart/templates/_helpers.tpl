@@ -20,6 +20,24 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{ include "drossel.name" . }}-keys
 {{- end }}
 
+{{/* The Secret with the admin token of the running revision. It is empty if there is none, or if it has the keys in its manifest. */}}
+{{- define "drossel.mountedTokenSecret" -}}
+{{- lookup "v1" "Service" .Release.Namespace (printf "%s-nodes" (include "drossel.name" .)) | dig "metadata" "annotations" "drossel.dev/token-secret" "" }}
+{{- end }}
+
+{{/* Not empty if the generated keys have to be in the manifest, and not in a hook. */}}
+{{- define "drossel.keysInManifest" -}}
+{{- if not (and .Values.clusterSecret.existingSecret .Values.adminToken.existingSecret) }}
+{{- $stored := lookup "v1" "Secret" .Release.Namespace (include "drossel.keys" .) }}
+{{- /* Without the API, as in Argo CD, a hook would replace the keys at each sync, even where their changes are ignored. */}}
+{{- $isOffline := and (not $stored) (not (lookup "v1" "Secret" .Release.Namespace "")) }}
+{{- /* Earlier charts had them there. Helm before 4.2 cannot roll back to such a revision from one without them. */}}
+{{- $isOwned := dig "metadata" "annotations" "meta.helm.sh/release-name" "" $stored }}
+{{- $wasInManifest := and .Release.IsUpgrade $isOwned (not (include "drossel.mountedTokenSecret" .)) }}
+{{- if or $isOffline (and $wasInManifest (semverCompare "<4.2.0-0" .Capabilities.HelmVersion.Version)) }}true{{ end }}
+{{- end }}
+{{- end }}
+
 {{- define "drossel.serviceAccount" -}}
 {{ .Values.serviceAccount.name | default (.Values.serviceAccount.create | ternary (include "drossel.name" .) "default") }}
 {{- end }}

@@ -30,6 +30,10 @@ metadata:
   name: {{ include "drossel.name" . }}-nodes
   labels:
     {{- include "drossel.labels" . | nindent 4 }}
+  {{- if not (include "drossel.keysInManifest" .) }}
+  annotations:
+    drossel.dev/token-secret: {{ $v.adminToken.existingSecret | default (include "drossel.keys" .) | quote }} # for the next upgrade
+  {{- end }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
