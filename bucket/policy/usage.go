@@ -217,7 +217,7 @@ func (p *Policy) Amount(b *Bill, unit string, requests int64, tokens map[string]
 type estimateKey struct{}
 
 // AsEstimate returns a context for Settle that marks the usage as an estimate, for example after an
-// interrupted stream. Usage events carry the mark.
+// interrupted stream. Usage events carry the mark. In checks with SkipMissing, it marks the number of requests.
 func AsEstimate(ctx context.Context) context.Context {
 	return context.WithValue(ctx, estimateKey{}, true)
 }
