@@ -9,7 +9,7 @@ import { warnOnce } from "./warnings.js";
 /** Nest loads reflect-metadata, which adds this method. */
 const metadata = Reflect as unknown as { getMetadata(key: "path", target: object): string | string[] | undefined };
 
-/** The names that `mixin()` makes up in each process: 21 hex digits, or a UUID in earlier versions. */
+/** The names that `mixin()` makes up in each process: 21 hex digits, or a UUID in older versions. */
 const RANDOM_NAME = /^(?:[0-9a-f]{21}|[0-9a-f]{8}-[0-9a-f-]{27})$/;
 
 /** For each controller, those of its name that precede it in the application's modules. */
@@ -19,7 +19,7 @@ const predecessors = new WeakMap<Type, Type[]>();
 const unread = new Set<WeakRef<ModulesContainer>>();
 const seen = new WeakSet<ModulesContainer>();
 
-// Nest shows its modules only to guards that it creates, so notice them as they are added.
+// Nest injects its modules only into guards that it instantiates. To serve all guards, record each container on first use.
 const modulesPrototype = ModulesContainer.prototype;
 const addModule = Reflect.get(modulesPrototype, "set");
 modulesPrototype.set = function (this: ModulesContainer, token, module) {
