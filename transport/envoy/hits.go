@@ -58,6 +58,7 @@ func mergeCharges(set *policy.Set, checks checkSet) checkSet {
 // any case. In case they precede the request after all, interpret returns a look for each, which decides
 // the answer. The indexes of the looks refer to descriptors. isGuess reports that the number of requests is unknown.
 func (s *Service) interpret(set *policy.Set, in *rls.RateLimitRequest, checks checkSet) (looks checkSet, isGuess bool) {
+	var uncounted []*policy.Policy
 	for i := range checks.reqs {
 		req, d := &checks.reqs[i], in.GetDescriptors()[checks.indexes[i]]
 		if req.Limit != nil && set.APIKeys() != nil {
@@ -83,6 +84,9 @@ func (s *Service) interpret(set *policy.Set, in *rls.RateLimitRequest, checks ch
 				s.warnOnce(matching[0], "Envoy sends zero hits for a policy that drops a charge if it does not fit: "+
 					"if Envoy charges after the response, add cost: {after: true}")
 			}
+			if isAfter {
+				uncounted = appendRequestCounters(uncounted, req, matching)
+			}
 			continue
 		}
 		if req.Cost > 1 && !req.Refund && (isAfter || req.Limit != nil && len(matching) == 0) {
@@ -100,6 +104,7 @@ func (s *Service) interpret(set *policy.Set, in *rls.RateLimitRequest, checks ch
 			isGuess = true
 		}
 	}
+	s.warnOfMissingRequests(set, checks, uncounted)
 	return looks, isGuess
 }
 
@@ -175,21 +180,6 @@ func unitsOf(p *policy.Policy, req *policy.Request) []string {
 	return units
 }
 
-// warnOfExtraRequests warns about each policy that limits or bills a charge of tokens as requests. Such a policy
-// overcounts if Envoy also calls before the request, which the service cannot tell from this call.
-func (s *Service) warnOfExtraRequests(req *policy.Request, matching []*policy.Policy) {
-	for _, p := range matching {
-		switch {
-		case slices.Contains(p.For(req).CostUnits(nil), policy.Requests):
-			s.warnOnce(p, "the policy counts hits as requests that another policy counts as tokens: "+
-				"if Envoy sends them after the response, name their unit in a descriptor entry "+ChargeEntry)
-		case slices.Contains(p.MeteredUnits(), policy.Requests):
-			s.warnOnce(p, "a charge of tokens is also billed as a request, marked estimated: if Envoy sends a hit before the request too, "+
-				"name the charge's unit in a descriptor entry "+ChargeEntry+", or leave requests out of usage.units")
-		}
-	}
-}
-
 // decideWithLooks is decide for the results of interpret.
 func (s *Service) decideWithLooks(ctx context.Context, checks, looks checkSet) (checkSet, []policy.Decision, error) {
 	isCompletion := func(r policy.Request) bool { return r.Phase == policy.Completion }
@@ -204,11 +194,4 @@ func (s *Service) decideWithLooks(ctx context.Context, checks, looks checkSet) (
 		}
 	}
 	return checks, ds, err
-}
-
-// warnOnce logs a warning about a policy the first time.
-func (s *Service) warnOnce(p *policy.Policy, message string) {
-	if _, warned := s.warned.LoadOrStore([2]string{p.Name, message}, true); !warned {
-		s.opt.Logger.Warn(message, "policy", p.Name)
-	}
 }

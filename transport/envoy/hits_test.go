@@ -106,7 +106,6 @@ func TestAmbiguousHitsAreLogged(t *testing.T) {
 			"  p: {key: [team], cost: {after: true}, limits: {requests: 1M/d}, overrides: {b: {limits: {output_tokens: 1000/d}}}}",
 			late, "",
 		},
-		"not after":                   {"  p: {key: [team], limits: {requests: 1000/d}}", late, "after: true"},
 		"requests beside tokens":      {beside, late, "counts hits as requests"},
 		"requests beside named unit":  {beside, named, ""},
 		"billed requests":             {"  p: " + tokens + ", usage: true}", late, "billed as a request"},
@@ -115,14 +114,49 @@ func TestAmbiguousHitsAreLogged(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			onNode(t, tt.policies, func(t *testing.T, s *Service) {
-				var log strings.Builder
-				s.opt.Logger = slog.New(slog.NewTextHandler(&log, nil))
-				admitted(t, s, descriptors{hitting(team(), 0)}, descriptors{tt.after})
-				text := log.String()
-				if strings.Count(text, "policy=p") != min(len(tt.want), 1) || !strings.Contains(text, tt.want) {
-					t.Errorf("logged %q, want %q", text, tt.want)
-				}
+				wantLogged(t, s, descriptors{team()}, descriptors{tt.after}, tt.want)
 			})
+		})
+	}
+}
+
+// wantLogged fails unless some requests cause one warning about the policy p that contains want, or none if want is empty.
+func wantLogged(t *testing.T, s *Service, before, after descriptors, want string) {
+	t.Helper()
+	var log strings.Builder
+	s.opt.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	admitted(t, s, before, after)
+	if text := log.String(); strings.Count(text, "policy=p") != min(len(want), 1) || !strings.Contains(text, want) {
+		t.Errorf("logged %q, want %q", text, want)
+	}
+}
+
+func TestZeroHitsAreLogged(t *testing.T) {
+	const (
+		after   = "key: [team], cost: {after: true}, "
+		calls   = "  p: {key: [team], limits: {requests: 1M/d}}\n"
+		tokens  = "  tokens: {" + after + "limits: {output_tokens: 1000/d}}\n"
+		missing = "count no request"
+	)
+	zero, named := descriptors{hitting(team(), 0)}, descriptors{hitting(team(ChargeEntry, "output_tokens"), 300)}
+	late := descriptors{hitting(team(), 300)}
+	for name, tt := range map[string]struct {
+		policies      string
+		before, after descriptors
+		want          string
+	}{
+		"not after":              {calls, zero, late, "after: true"},
+		"beside tokens":          {calls + tokens, zero, named, missing},
+		"beside points":          {calls + "  points: {" + after + "limits: {requests: 1M/d}}", zero, nil, missing},
+		"one policy":             {"  p: {" + after + "limits: {requests: 1M/d, output_tokens: 1000/d}}", zero, named, missing},
+		"billed requests":        {"  p: {" + after + "usage: true, limits: {output_tokens: 1000/d}}", zero, named, missing},
+		"only tokens":            {"  p: {" + after + "limits: {output_tokens: 1000/d}}", zero, named, ""},
+		"points":                 {"  p: {" + after + "usage: true, limits: {requests: 1000/d}}", zero, late, ""},
+		"counted by another":     {calls + tokens, descriptors{zero[0], team("kind", "call")}, named, ""},
+		"another counts nothing": {calls + tokens, descriptors{zero[0], described("user", "ann")}, named, missing},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onNode(t, tt.policies, func(t *testing.T, s *Service) { wantLogged(t, s, tt.before, tt.after, tt.want) })
 		})
 	}
 }
