@@ -8,6 +8,9 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -154,5 +157,52 @@ func TestHAProxyChargesWhatItServes(t *testing.T) {
 	}
 	if want := admitted.Load() + 1; checks.Load() != want {
 		t.Errorf("%d of 61 requests are admitted, after %d checks", want, checks.Load())
+	}
+}
+
+// TestHAProxyReloads: a reload without master-worker mode keeps the open connections, and limits their requests.
+func TestHAProxyReloads(t *testing.T) {
+	machine.Heavy(t)
+	machine.Program(t, "haproxy")
+	t.Parallel()
+	var args []string
+	first := filepath.Join(t.TempDir(), "first")
+	read := func(suffix string) string {
+		text, _ := os.ReadFile(first + suffix)
+		return strings.TrimSpace(string(text))
+	}
+	g := gateways["haproxy"]
+	g.program = "sh"
+	g.args = func(file, dir, at string) []string {
+		args = gateways["haproxy"].args(file, dir, at)
+		return append([]string{"-c", `echo $$ >"$0.pid" && exec haproxy "$@" >"$0.log" 2>&1`, first}, args...)
+	}
+	at := g.run(t, "haproxy", countingNode(t, new(atomic.Int64)), newBackend(t).addr,
+		"300ms", "50s", "50ms", "50s", "timeout = 1000 --", "timeout = 55000 --", "client 30s", "client 5m")
+	c, err := net.Dial("tcp", strings.TrimPrefix(at, "http://"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	fmt.Fprint(c, "GET /a HTTP/1.1\r\nHost: shop\r\n")
+	request(t, "127.0.0.1", "GET", at+"/a", "", nil) // connections are accepted in order
+
+	next := exec.CommandContext(t.Context(), "haproxy", append(args, "-sf", read(".pid"))...)
+	if err := next.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { next.Wait() })
+	waitFor(t, "the first process to stop listening", func() bool {
+		log := read(".log")
+		return strings.Contains(log, "Proxy drossel stopped") || strings.Contains(log, "FATAL")
+	})
+	fmt.Fprint(c, "X-Api-Key: wrong\r\n\r\n")
+	res, err := http.ReadResponse(bufio.NewReader(c), nil)
+	if err != nil {
+		t.Fatalf("%v\n%s", err, read(".log"))
+	}
+	defer res.Body.Close()
+	if res.StatusCode != http.StatusForbidden {
+		t.Errorf("a wrong key gets %d", res.StatusCode)
 	}
 }

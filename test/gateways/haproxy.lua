@@ -44,8 +44,19 @@ end
 -- Reports whether a response shows that HAProxy had no connection left for the proxy.
 local function is_saturated(txn, res)
 	if res.headers and res.headers["x-drossel-proxy"] then return false end
-	if not txn:get_var("proc.drossel_marks") then return false end -- an older haproxy.cfg marks no response
+	if not txn:get_var("proc.drossel_mark") then return false end -- an older haproxy.cfg marks no response
 	return core.get_info().Stopping == 0 -- a process that drains has closed the proxy
+end
+
+-- Linux lets two HAProxies bind one port, and then gives each some of the other's checks.
+local warned_of_sharing = false
+local function warn_of_sharing(txn, res)
+	local mark = res.headers and res.headers["x-drossel-proxy"]
+	if warned_of_sharing or not mark or tonumber(mark[0]) == txn:get_var("proc.drossel_mark") then return end
+	local info = core.get_info()
+	if info.Stopping ~= 0 or info.Uptime_sec < 5 then return end -- during a reload, two processes share the port
+	warned_of_sharing = true
+	core.Alert("drossel: another HAProxy has sent a check to its own nodes: give each a different DROSSEL_PROXY")
 end
 
 -- Returns the response to a check, or nil if the proxy was too busy to accept it.
@@ -54,11 +65,12 @@ local function ask(txn, headers)
 		headers["x-drossel-deadline"] = {tostring(txn.f:date(timeout // 2, "ms"))} -- core.now is another clock than the proxy's
 		local res = core.httpclient():get{
 			url = "http://drossel/v1/auth?wait=0&identity=1", -- do not wait at a pacer: the proxy fails open after 0.3 s
-			dst = "abns@drossel", -- the proxy of that name in haproxy.cfg
+			dst = txn:get_var("proc.drossel_proxy") or "abns@drossel", -- the latter for an older haproxy.cfg
 			timeout = timeout,
 			headers = headers,
 		}
 		if is_saturated(txn, res) then return nil end
+		warn_of_sharing(txn, res)
 		if res.status ~= 408 then return res end -- otherwise the proxy has dropped it as late
 	end
 end
@@ -101,4 +113,5 @@ local function drossel(txn)
 end
 
 core.register_task(warn_of_maxconn)
+core.register_fetches("drossel_uses_proxy", function() return true end) -- see haproxy.cfg
 core.register_action("drossel", {"http-req"}, drossel, 0)
