@@ -99,6 +99,28 @@ func testRollbacks(n *namespace) {
 	}
 }
 
+// testWithoutHooks: the keys survive upgrades, rollbacks and a reinstallation, with and without hooks.
+func testWithoutHooks(n *namespace) {
+	withoutHooks := install + "--no-hooks --wait --set replicas=1" + quota("quota", 10)
+	check := func(token, left string) {
+		n.Helper()
+		n.sh("kubectl delete pod drossel-0")
+		n.awaitReady(1)
+		n.want("DROSSEL_ADDR=$(kubectl get pod drossel-0 -o jsonpath={.status.podIP}):7080 DROSSEL_TOKEN="+token+
+			" drossel check api ann", left+" of 10")
+	}
+	n.sh(withoutHooks)
+	n.want(inPod+"check api ann", "9 of 10")
+	token := n.sh("kubectl get secret drossel-keys-fallback -o jsonpath={.data.admin-token} | base64 -d")
+	n.sh(upgrade + "--no-hooks; helm rollback drossel 1; helm uninstall drossel --wait;" + withoutHooks)
+	check(token, "8")
+	n.sh(upgrade)
+	check(token, "7")
+	edited := n.sh("drossel token generate")
+	n.sh(`kubectl patch secret drossel-keys -p '{"stringData": {"admin-token": "` + edited + `"}}'; helm rollback drossel 1`)
+	check(edited, "6")
+}
+
 // testCorrections breaks an installation and then two upgrades, and corrects each with one command.
 func testCorrections(n *namespace, kind string) {
 	workload := strings.ToLower(kind) + "/drossel"

@@ -31,6 +31,7 @@ func TestCluster(t *testing.T) {
 		"guide":       testGuide,
 		"own-secrets": testOwnSecrets,
 		"rollbacks":   testRollbacks,
+		"no-hooks":    testWithoutHooks,
 		"upgrades":    testUpgrades,
 		"single":      testOneReplica,
 		"previous":    testPreviousChart,

@@ -1,6 +1,7 @@
 package chart
 
 import (
+	"maps"
 	"strings"
 	"testing"
 
@@ -52,7 +53,8 @@ func TestKeysStayOutOfRevisions(t *testing.T) {
 				t.Fatal(err)
 			}
 			var got corev1.Secret
-			if err := yaml.UnmarshalStrict([]byte(all["drossel/templates/keys.yaml"]), &got); err != nil {
+			first, _, _ := strings.Cut(all["drossel/templates/keys.yaml"], "---\n")
+			if err := yaml.UnmarshalStrict([]byte(first), &got); err != nil {
 				t.Fatal(err)
 			}
 			where := got.Annotations["helm.sh/hook"]
@@ -66,5 +68,73 @@ func TestKeysStayOutOfRevisions(t *testing.T) {
 				t.Errorf("the cluster's secret has changed to %q", got.Data["secret"])
 			}
 		})
+	}
+}
+
+// projected returns the keys that the pods of r read, if these Secrets exist. As in the kubelet, a later source wins.
+func projected(t *testing.T, r *release, secrets ...*corev1.Secret) map[string]string {
+	t.Helper()
+	files := map[string]string{}
+	for _, source := range r.pod().Spec.Volumes[0].Projected.Sources {
+		var data map[string][]byte
+		for _, s := range secrets {
+			if s.Name == source.Secret.Name {
+				data = s.Data
+			}
+		}
+		if data == nil && !*source.Secret.Optional {
+			t.Fatalf("the pods wait for the Secret %s", source.Secret.Name)
+		}
+		for key, value := range data {
+			if len(source.Secret.Items) == 0 || source.Secret.Items[0].Key == key {
+				files[key] = string(value)
+			}
+		}
+	}
+	return files
+}
+
+func TestKeysWithoutHooks(t *testing.T) {
+	first := must(t, "")
+	want := projected(t, first, first.fallback)
+	if len(want["secret"]) < 43 || len(want["admin-token"]) < 43 || first.fallback.Annotations["helm.sh/resource-policy"] != "keep" {
+		t.Fatalf("an installation has the keys %q, in a Secret with %v", want, first.fallback.Annotations)
+	}
+	if got := projected(t, first, first.hooks.Secret); !maps.Equal(got, want) || first.hooks.fallback == nil {
+		t.Errorf("with hooks, it has the keys %q, want %q, and deletes %v", got, want, first.hooks.fallback)
+	}
+
+	disk := new(corev1.PersistentVolumeClaim)
+	disk.Name = "data-drossel-0"
+	next, err := render(t, "", disk, first.fallback)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range []*corev1.Secret{next.fallback, next.hooks.Secret} {
+		if got := projected(t, next, s); !maps.Equal(got, want) {
+			t.Errorf("after an upgrade, %s has the keys %q, want %q", s.Name, got, want)
+		}
+	}
+
+	rotated := first.hooks.Secret.DeepCopy()
+	rotated.Data["admin-token"] = []byte("rotated")
+	if got := projected(t, first, first.fallback, rotated)["admin-token"]; got != "rotated" {
+		t.Errorf("after a rollback over a rotation, the token is %q", got)
+	}
+	later, err := render(t, "", disk, first.fallback, rotated)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if later.fallback.Data != nil || later.hooks.fallback == nil || later.hooks.Secret != nil {
+		t.Errorf("a later upgrade has the fallback %q, deletes %v, and writes %v", later.fallback.Data, later.hooks.fallback, later.hooks.Secret)
+	}
+
+	delete(rotated.Data, "secret")
+	partial, err := render(t, "", disk, first.fallback, rotated)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := projected(t, partial, partial.hooks.Secret); got["secret"] != want["secret"] || got["admin-token"] != "rotated" {
+		t.Errorf("with only a token in drossel-keys, an upgrade has the keys %q", got)
 	}
 }

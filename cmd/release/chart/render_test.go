@@ -45,9 +45,10 @@ type release struct {
 	HorizontalPodAutoscaler *autoscalingv2.HorizontalPodAutoscaler
 	ServiceMonitor          *serviceMonitor
 
-	hooks *release // the objects that Helm creates before an upgrade
-	Job   *batchv1.Job
-	notes string
+	hooks    *release // the objects that Helm creates before or after an upgrade
+	Job      *batchv1.Job
+	fallback *corev1.Secret
+	notes    string
 }
 
 // serviceMonitor has the fields of monitoring.coreos.com/v1 that the chart sets, by the names that the Prometheus operator gives them.
@@ -130,6 +131,9 @@ func (r *release) add(t *testing.T, name string, text []byte) {
 		return
 	}
 	field := reflect.ValueOf(r).Elem().FieldByName(is.Kind)
+	if is.Kind == "Secret" && strings.Contains(string(text), "-keys-fallback\n") {
+		field = reflect.ValueOf(&r.fallback).Elem()
+	}
 	if !field.IsValid() || !field.IsNil() {
 		t.Fatalf("%s: a second %s, or one that is not expected", name, is.Kind)
 	}

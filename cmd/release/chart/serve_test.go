@@ -19,8 +19,12 @@ func mounted(t *testing.T, r *release, folder, ip string) []string {
 	if keys := r.hooks.Secret; keys != nil {
 		files["keys/secret"], files["keys/admin-token"] = keys.Data["secret"], keys.Data["admin-token"]
 	}
-	for _, source := range r.pod().Spec.Volumes[0].Projected.Sources[2:] { // the credentials of upstreams
-		files["keys/"+source.Secret.Items[0].Path] = []byte("sk-of-" + source.Secret.Name + "-" + source.Secret.Items[0].Key)
+	for _, source := range r.pod().Spec.Volumes[0].Projected.Sources {
+		for _, item := range source.Secret.Items {
+			if strings.HasPrefix(item.Path, "llm-") {
+				files["keys/"+item.Path] = []byte("sk-of-" + source.Secret.Name + "-" + item.Key)
+			}
+		}
 	}
 	write(t, folder, files)
 	if r.ConfigMap != nil {

@@ -1,11 +1,21 @@
 {{- /*
 helm rollback restores the manifest of an earlier revision, so keys in it would bring a replaced token back.
 A hook creates the Secret instead, and Helm leaves it alone afterwards.
+
+With --no-hooks, which a template cannot detect, the pods read new keys from a fallback Secret in the manifest.
+The hook's Secret takes precedence, so a rollback that restores the fallback changes nothing.
 */}}
 {{- $v := .Values }}
 {{- $name := include "drossel.keys" . }}
 {{- $stored := lookup "v1" "Secret" .Release.Namespace $name }}
+{{- $fallback := (lookup "v1" "Secret" .Release.Namespace (printf "%s-fallback" $name)).data | default dict }}
 {{- $kept := $stored.data | default dict }}
+{{- $isIncomplete := or (not (or $v.clusterSecret.existingSecret $kept.secret)) (not (or $v.adminToken.existingSecret (get $kept "admin-token"))) }}
+{{- if and $fallback (not $stored) }}
+{{- $kept = $fallback }}
+{{- $isIncomplete = true }}
+{{- end }}
+{{- $kept = merge $kept (pick $fallback "secret") }}
 {{- $disk := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-%s-0" (include "drossel.name" .)) }}
 {{- if and $disk (include "drossel.hasDisk" .) (not $kept.secret) (not $v.clusterSecret.existingSecret) }}
 {{- fail (printf "the Secret %s is missing, and a new one cannot read the existing disks. Restore it from your backup or from the first revision (helm get all), set clusterSecret.existingSecret, or delete the disks" $name) }}
@@ -13,7 +23,7 @@ A hook creates the Secret instead, and Helm leaves it alone afterwards.
 {{- $isInManifest := include "drossel.keysInManifest" . }}
 {{- $token := get $kept "admin-token" | b64dec }}
 {{- $prefix := $v.adminToken.existingSecret | empty | ternary "drossel_" "drossel_unused_" }}
-{{- $writes := or $isInManifest (not (or $v.clusterSecret.existingSecret $kept.secret)) (not (or $v.adminToken.existingSecret $token)) }}
+{{- $writes := or $isInManifest $isIncomplete }}
 
 {{- /* After a move to another token, a rollback would mount the former one again, so replace it. */}}
 {{- $ownName := $v.adminToken.existingSecret }}
@@ -26,9 +36,9 @@ A hook creates the Secret instead, and Helm leaves it alone afterwards.
 {{- end }}
 {{- end }}
 
-{{- if $writes }}
 {{- $generated := dict "secret" (randAlphaNum 43 | b64enc) }}
 {{- $data := merge (dict "admin-token" ($token | default (print $prefix (randAlphaNum 43)) | b64enc)) $kept $generated }}
+{{- if $writes }}
 apiVersion: v1
 kind: Secret
 metadata:
@@ -44,4 +54,35 @@ metadata:
 type: Opaque
 data:
   {{- toYaml $data | nindent 2 }}
+{{- end }}
+
+{{- /* Later revisions have an empty fallback: Helm before 4.2 cannot roll back to a kept object that the current revision omits. */}}
+{{- if and (or $stored $isIncomplete) (not $isInManifest) }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}-fallback
+  labels:
+    {{- include "drossel.labels" . | nindent 4 }}
+{{- if $isIncomplete }}
+  annotations:
+    helm.sh/resource-policy: keep
+data:
+  {{- toYaml $data | nindent 2 }}
+{{- end }}
+
+{{- /* If hooks run, delete the copy, or it would replace a Secret that was deleted on purpose. */}}
+{{- if or $isIncomplete $fallback }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}-fallback
+  labels:
+    {{- include "drossel.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: post-install,post-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+{{- end }}
 {{- end }}
