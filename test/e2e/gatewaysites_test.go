@@ -206,3 +206,29 @@ func TestHAProxyReloads(t *testing.T) {
 		t.Errorf("a wrong key gets %d", res.StatusCode)
 	}
 }
+
+// TestHAProxyDropsAbandonedChecks: with option abortonclose, a client that closes ends its check before the node answers.
+func TestHAProxyDropsAbandonedChecks(t *testing.T) {
+	machine.Heavy(t)
+	machine.Program(t, "haproxy")
+	t.Parallel()
+	service := newBackend(t)
+	at := gateways["haproxy"].run(t, "haproxy", countingNode(t, new(atomic.Int64)), service.addr,
+		"mode http\n", "mode http\n    option abortonclose\n    http-reuse always\n",
+		"300ms", "50s", "50ms", "50s", "timeout = 1000 --", "timeout = 55000 --")
+	const rounds = 100
+	for range rounds {
+		request(t, "127.0.0.1", "GET", at+"/a", "", nil) // leaves an idle connection to the service
+		c, err := net.Dial("tcp", strings.TrimPrefix(at, "http://"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		fmt.Fprint(c, "GET /a HTTP/1.1\r\nHost: shop\r\nX-Api-Key: wrong\r\n\r\n")
+		c.(*net.TCPConn).CloseWrite()
+		io.Copy(io.Discard, c)
+		c.Close()
+	}
+	if served := service.served.Load(); served != rounds {
+		t.Errorf("%d requests are served, want only the %d without a wrong key", served, rounds)
+	}
+}

@@ -114,4 +114,8 @@ end
 
 core.register_task(warn_of_maxconn)
 core.register_fetches("drossel_uses_proxy", function() return true end) -- see haproxy.cfg
-core.register_action("drossel", {"http-req"}, drossel, 0)
+core.register_action("drossel", {"http-req"}, function(txn)
+	txn:set_var("txn.drossel_pending", true) -- see haproxy.cfg
+	drossel(txn)
+	txn:unset_var("txn.drossel_pending")
+end, 0)
