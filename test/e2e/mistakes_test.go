@@ -82,6 +82,9 @@ var usualMistakes = []setup{
 		descriptors: `{hits_addend: {number: 0}, actions: [{remote_address: {}}]}, {apply_on_stream_done: true, ` +
 			`hits_addend: {format: "%RESP(x-output-tokens)%"}, actions: [{remote_address: {}}, ` +
 			`{generic_key: {descriptor_key: drossel_charge, descriptor_value: output_tokens}}]}`},
+	{name: "only a charge", policies: tokenBudget, warning: "never asked",
+		descriptors: `{apply_on_stream_done: true, hits_addend: {format: "%RESP(x-output-tokens)%"}, actions: [{remote_address: {}}, ` +
+			`{generic_key: {descriptor_key: drossel_charge, descriptor_value: output_tokens}}]}`},
 	{name: "tokens as requests", warning: "same hits as tokens",
 		policies: strings.Replace(tokenBudget, "1000", "1M", 1) + ", calls: {key: [ip], limits: {requests: 1M/d}}",
 		descriptors: `{actions: [{remote_address: {}}]}, {apply_on_stream_done: true, ` +

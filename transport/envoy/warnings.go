@@ -53,8 +53,8 @@ func (s *Service) warnOfMissingRequests(set *policy.Set, checks checkSet, uncoun
 		}
 	}
 	for _, p := range uncounted {
-		s.warnOnce(p, "zero hits count no request, and neither does "+ChargeEntry+": to limit or bill requests, "+
-			"send Envoy's default hit before the request, and "+ChargeEntry+" after the response")
+		s.warnOnce(p, "zero hits count no request, and neither does "+ChargeEntry+": send Envoy's default hit before the request, "+
+			"and "+ChargeEntry+" after the response, or leave requests out of the policy's limits and usage.units")
 	}
 }
 

@@ -137,7 +137,11 @@ func (f *findings) describe(n Need) (overview.Gap, bool) {
 	case After:
 		g.Fact = fmt.Sprintf("Envoy asks policy %q with zero hits, which consume nothing. "+
 			"A later charge that does not fit is dropped, so the limit may never deny.", n.Policy)
-		g.Remedy = "If Envoy charges after the response, add cost: {after: true} to the policy. Otherwise remove hits_addend."
+		g.Remedy = "To count each request, remove hits_addend from the descriptor before the request. " +
+			"To count a cost that Envoy sends after the response instead, add cost: {after: true} to the policy."
+	case Admission:
+		g.Fact = fmt.Sprintf("Policy %q is charged after responses, but never asked before a request, so it denies nothing.", n.Policy)
+		g.Remedy = "Send the same descriptor before the request too: without apply_on_stream_done, hits_addend and drossel_charge."
 	case HitsUnit:
 		g.Fact = fmt.Sprintf("Policy %q counts Envoy's hits as requests, and another policy counts the same hits as tokens.", n.Policy)
 		g.Remedy = "If Envoy sends them after the response, add the entry drossel_charge with their unit to that descriptor. " +

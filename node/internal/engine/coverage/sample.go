@@ -138,6 +138,9 @@ func (w *Watcher) notePolicy(s *sample, v *policy.Policy) bool {
 		if isDescriptor(s.req) && !v.CostAfter && (s.req.CheckOnly || s.chargesAfter) {
 			w.note(Need{Kind: After, Policy: v.Name}, !s.req.CheckOnly)
 		}
+		if v.CostAfter {
+			w.note(Need{Kind: Admission, Policy: v.Name}, s.req.Phase != policy.Completion)
+		}
 		if s.countsHitsTwice(v) {
 			w.note(Need{Kind: HitsUnit, Policy: v.Name}, false)
 		}

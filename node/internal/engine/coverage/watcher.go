@@ -56,6 +56,7 @@ const (
 	Together  Kind = "descriptor" // an Envoy descriptor with all attributes of its when and key
 	After     Kind = "after"      // cost.after, because Envoy sends zero hits
 	HitsUnit  Kind = "hits"       // a unit for Envoy's hits, which count as requests here and as tokens elsewhere
+	Admission Kind = "admission"  // a check before the request, because a charge after the response denies nothing
 )
 
 // A Need is something without which a limit does not apply.
@@ -220,7 +221,7 @@ func (w *Watcher) Report(suspects []Need) (r Report) {
 	for n, e := range w.needs {
 		switch {
 		case n.Kind == Match || e.missedUntil <= w.now || w.isMet(n):
-		case n.Kind == Together || n.Kind == After:
+		case n.Kind == Together || n.Kind == After || n.Kind == Admission:
 			r.MissedByEnvoy = append(r.MissedByEnvoy, Missed{n, e.misses})
 		default:
 			r.Missed = append(r.Missed, Missed{n, e.misses})
