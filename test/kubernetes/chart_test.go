@@ -75,7 +75,7 @@ func testOwnSecrets(n *namespace) {
 		"drossel_detached 0")
 }
 
-// testRollbacks: no rollback brings a replaced admin token back. No pod runs.
+// testRollbacks: no rollback brings a replaced admin token back. No pod starts.
 func testRollbacks(n *namespace) {
 	key := func(name string) string {
 		return n.sh("kubectl get secret drossel-keys -o jsonpath={.data." + name + "} | base64 -d")
@@ -87,6 +87,10 @@ func testRollbacks(n *namespace) {
 	n.sh(`kubectl patch secret drossel-keys -p '{"stringData": {"admin-token": "drossel_edited"}}'; helm rollback drossel 1`)
 	if token := key("admin-token"); token != "drossel_edited" {
 		n.Errorf("the token is %q after a rollback over its edit", token)
+	}
+	n.sh("! " + upgrade + "--wait --timeout 10s --set replicas=1,adminToken.existingSecret=typo; helm rollback drossel 1")
+	if token := key("admin-token"); token != "drossel_edited" {
+		n.Errorf("the token is %q after a move that has failed", token)
 	}
 	n.sh("kubectl create secret generic own --from-literal=admin-token=drossel_own")
 	n.sh(upgrade + "--set adminToken.existingSecret=own; helm rollback drossel 1")

@@ -42,7 +42,7 @@ func TestKeysStayOutOfRevisions(t *testing.T) {
 		"move":                     {"v4.2.0", moved, have{keys("old"), own}, hook, "drossel_unused_"},
 		"move of both":             {"v4.2.0", both, have{keys("old"), own}, hook, "drossel_unused_"},
 		"move of the same token":   {"v4.2.0", both, have{keys("new"), own}, nowhere, ""},
-		"move to a late Secret":    {"v4.2.0", moved, have{keys("old")}, hook, "drossel_unused_"},
+		"move to a late Secret":    {"v4.2.0", moved, have{keys("old")}, "post-install,post-upgrade", "drossel_unused_"},
 		"upgrade after a move":     {"v4.2.0", moved, have{keys("drossel_unused_1"), own, mounting(moved)}, nowhere, ""},
 		"move after a rollback":    {"v4.2.0", moved, have{keys("drossel_unused_1"), own, mounting("")}, hook, "drossel_unused_"},
 		"old Helm after a new one": {"v3.19.0", "", have{earlier, mounting("")}, nowhere, ""},
@@ -100,8 +100,9 @@ func TestKeysWithoutHooks(t *testing.T) {
 	if len(want["secret"]) < 43 || len(want["admin-token"]) < 43 || first.fallback.Annotations["helm.sh/resource-policy"] != "keep" {
 		t.Fatalf("an installation has the keys %q, in a Secret with %v", want, first.fallback.Annotations)
 	}
-	if got := projected(t, first, first.hooks.Secret); !maps.Equal(got, want) || first.hooks.fallback == nil {
-		t.Errorf("with hooks, it has the keys %q, want %q, and deletes %v", got, want, first.hooks.fallback)
+	hooked := projected(t, first, first.hooks.Secret)
+	if hooked["secret"] != want["secret"] || hooked["admin-token"] == want["admin-token"] || first.hooks.fallback == nil {
+		t.Errorf("with hooks, it has the keys %q, want only the secret of %q, and deletes %v", hooked, want, first.hooks.fallback)
 	}
 
 	disk := new(corev1.PersistentVolumeClaim)

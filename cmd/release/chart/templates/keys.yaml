@@ -24,6 +24,7 @@ The hook's Secret takes precedence, so a rollback that restores the fallback cha
 {{- $token := get $kept "admin-token" | b64dec }}
 {{- $prefix := $v.adminToken.existingSecret | empty | ternary "drossel_" "drossel_unused_" }}
 {{- $writes := or $isInManifest $isIncomplete }}
+{{- $hook := "pre-install,pre-upgrade" }}
 
 {{- /* After a move to another token, a rollback would mount the former one again, so replace it. */}}
 {{- $ownName := $v.adminToken.existingSecret }}
@@ -31,6 +32,10 @@ The hook's Secret takes precedence, so a rollback that restores the fallback cha
 {{- $own := dig "data" $v.adminToken.key "" (lookup "v1" "Secret" .Release.Namespace $ownName) | b64dec | trim }}
 {{- $isMounted := eq (include "drossel.mountedTokenSecret" .) $name }}
 {{- if and (ne $own (trim $token)) (or $isMounted (not (hasPrefix $prefix $token))) }}
+{{- /* The name of a missing Secret may be mistyped, so keep the working token until the upgrade has succeeded. */}}
+{{- if not (or $own $writes) }}
+{{- $hook = "post-install,post-upgrade" }}
+{{- end }}
 {{- $token = "" }}
 {{- $writes = true }}
 {{- end }}
@@ -48,7 +53,7 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep # like the disks, whose data is useless without it
     {{- if not $isInManifest }}
-    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook: {{ $hook }}
     helm.sh/hook-weight: "10" # after the policies have been validated
     {{- end }}
 type: Opaque
@@ -69,7 +74,9 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
 data:
-  {{- toYaml $data | nindent 2 }}
+  secret: {{ $data.secret | quote }}
+  {{- /* Not the hook's new token, which may have leaked by the time a rollback restores this one. */}}
+  admin-token: {{ get $fallback "admin-token" | default (print $prefix (randAlphaNum 43) | b64enc) | quote }}
 {{- end }}
 
 {{- /* If hooks run, delete the copy, or it would replace a Secret that was deleted on purpose. */}}
