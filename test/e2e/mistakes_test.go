@@ -85,6 +85,8 @@ var usualMistakes = []setup{
 	{name: "only a charge", policies: tokenBudget, warning: "never asked",
 		descriptors: `{apply_on_stream_done: true, hits_addend: {format: "%RESP(x-output-tokens)%"}, actions: [{remote_address: {}}, ` +
 			`{generic_key: {descriptor_key: drossel_charge, descriptor_value: output_tokens}}]}`},
+	{name: "only hits after the response", policies: tokenBudget, note: "only descriptors with several hits",
+		descriptors: `{apply_on_stream_done: true, hits_addend: {format: "%RESP(x-output-tokens)%"}, actions: [{remote_address: {}}]}`},
 	{name: "tokens as requests", warning: "same hits as tokens",
 		policies: strings.Replace(tokenBudget, "1000", "1M", 1) + ", calls: {key: [ip], limits: {requests: 1M/d}}",
 		descriptors: `{actions: [{remote_address: {}}]}, {apply_on_stream_done: true, ` +
@@ -120,6 +122,9 @@ var correctSetups = []setup{
 		policies: byAddress + ", gpu: {when: {upstream: local, tenant: present}, key: [], protect: {in_flight: 8}}"},
 	{name: "idle route", policies: "p: {when: {route: /login}, key: [ip], " + twoADay + "}", note: "match no policy"},
 	{name: "cost after the response", policies: strings.Replace(tokenBudget, "1000", "1M", 1)},
+	{name: "zero hits, then the cost", policies: strings.Replace(tokenBudget, "1000", "1M", 1),
+		descriptors: `{hits_addend: {number: 0}, actions: [{remote_address: {}}]}, {apply_on_stream_done: true, ` +
+			`hits_addend: {format: "%RESP(x-output-tokens)%"}, actions: [{remote_address: {}}]}`},
 }
 
 func TestUsualMistakes(t *testing.T) { testSetups(t, usualMistakes) }

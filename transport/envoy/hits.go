@@ -67,7 +67,7 @@ func (s *Service) interpret(set *policy.Set, in *rls.RateLimitRequest, checks ch
 		if req.Phase == policy.Completion {
 			continue
 		}
-		if req.Cost == 1 && !req.Refund {
+		if req.Cost <= 1 && !req.Refund {
 			req.Phase = policy.Admission
 		}
 		if d.GetHitsAddend() == nil && req.Cost == 1 { // nearly always

@@ -142,6 +142,10 @@ func (f *findings) describe(n Need) (overview.Gap, bool) {
 	case Admission:
 		g.Fact = fmt.Sprintf("Policy %q is charged after responses, but never asked before a request, so it denies nothing.", n.Policy)
 		g.Remedy = "Send the same descriptor before the request too: without apply_on_stream_done, hits_addend and drossel_charge."
+		if n.Name == severalHits {
+			g.Fact = fmt.Sprintf("Policy %q gets only descriptors with several hits. If they follow the response, it denies nothing.", n.Policy)
+			g.MayBeIntended = true
+		}
 	case HitsUnit:
 		g.Fact = fmt.Sprintf("Policy %q counts Envoy's hits as requests, and another policy counts the same hits as tokens.", n.Policy)
 		g.Remedy = "If Envoy sends them after the response, add the entry drossel_charge with their unit to that descriptor. " +

@@ -139,7 +139,7 @@ func (w *Watcher) notePolicy(s *sample, v *policy.Policy) bool {
 			w.note(Need{Kind: After, Policy: v.Name}, !s.req.CheckOnly)
 		}
 		if v.CostAfter {
-			w.note(Need{Kind: Admission, Policy: v.Name}, s.req.Phase != policy.Completion)
+			w.noteAdmission(s.req, v.Name)
 		}
 		if s.countsHitsTwice(v) {
 			w.note(Need{Kind: HitsUnit, Policy: v.Name}, false)
@@ -150,6 +150,14 @@ func (w *Watcher) notePolicy(s *sample, v *policy.Policy) bool {
 		w.note(knownHost, true)
 	}
 	return true
+}
+
+// noteAdmission records whether a policy with cost.after is asked before requests.
+func (w *Watcher) noteAdmission(req *policy.Request, policyName string) {
+	w.note(Need{Kind: Admission, Policy: policyName}, req.Phase != policy.Completion)
+	// Several hits of Envoy may precede or follow a request, and so may the look that its service adds for them.
+	isAmbiguous := isDescriptor(req) && req.Phase == policy.AnyPhase
+	w.note(Need{Admission, policyName, severalHits}, !isAmbiguous)
 }
 
 // hasAll reports whether has is true of all attributes that a policy's when and key require.

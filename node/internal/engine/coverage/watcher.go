@@ -59,6 +59,9 @@ const (
 	Admission Kind = "admission"  // a check before the request, because a charge after the response denies nothing
 )
 
+// severalHits names an Admission that is missed by descriptors whose phase is unknown.
+const severalHits = "hits"
+
 // A Need is something without which a limit does not apply.
 type Need struct {
 	Kind         Kind
