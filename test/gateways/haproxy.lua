@@ -56,7 +56,7 @@ local function warn_of_sharing(txn, res)
 	local info = core.get_info()
 	if info.Stopping ~= 0 or info.Uptime_sec < 5 then return end -- during a reload, two processes share the port
 	warned_of_sharing = true
-	core.Alert("drossel: another HAProxy has sent a check to its own nodes: give each a different DROSSEL_PROXY")
+	core.Alert("drossel: another HAProxy shares the port DROSSEL_PROXY, so some checks go to its nodes: give each its own port")
 end
 
 -- Returns the response to a check, or nil if the proxy was too busy to accept it.

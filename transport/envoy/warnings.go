@@ -7,7 +7,8 @@ import (
 )
 
 // Some mistakes in Envoy's configuration send the same calls as a correct configuration with another purpose,
-// such as weighted requests or a route that is free. Counting them differently would break that one, so they are logged.
+// such as weighted requests or a route that is free. Counting such calls differently would break the correct
+// configuration, so the service only logs a warning.
 
 // warnOfExtraRequests warns about each policy that limits or bills a charge of tokens as requests. Such a policy
 // overcounts if Envoy also calls before the request, which the service cannot tell from this call.
@@ -41,7 +42,7 @@ func appendRequestCounters(into []*policy.Policy, req *policy.Request, matching 
 	return into
 }
 
-// warnOfMissingRequests warns about each of the policies, unless another check of the call counts the request in it.
+// warnOfMissingRequests warns about each policy in uncounted, unless another descriptor of the call charges it.
 func (s *Service) warnOfMissingRequests(set *policy.Set, checks checkSet, uncounted []*policy.Policy) {
 	for _, req := range checks.reqs {
 		if len(uncounted) == 0 {

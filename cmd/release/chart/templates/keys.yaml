@@ -3,7 +3,7 @@ helm rollback restores the manifest of an earlier revision, so keys in it would 
 A hook creates the Secret instead, and Helm leaves it alone afterwards.
 
 With --no-hooks, which a template cannot detect, the pods read new keys from a fallback Secret in the manifest.
-The hook's Secret takes precedence, so a rollback that restores the fallback changes nothing.
+A rollback restores the fallback. That changes the pods' keys only if the hook's Secret is missing, because it takes precedence.
 */}}
 {{- $v := .Values }}
 {{- $name := include "drossel.keys" . }}
@@ -79,7 +79,7 @@ data:
   admin-token: {{ get $fallback "admin-token" | default (print $prefix (randAlphaNum 43) | b64enc) | quote }}
 {{- end }}
 
-{{- /* If hooks run, delete the copy, or it would replace a Secret that was deleted on purpose. */}}
+{{- /* If hooks run, delete the fallback. Otherwise its keys would return after an operator has deleted the hook's Secret. */}}
 {{- if or $isIncomplete $fallback }}
 ---
 apiVersion: v1
