@@ -179,8 +179,10 @@ func (r *round) takeState(disks DiskState) {
 		r.adopt(s)
 		return
 	}
+	// What the next owner has written since a handoff is new usage, however soon it follows.
+	isContinued := anchor.wasHandedOff() && disks.written[anchor.Lost].After(anchor.Known.AsOf)
 	// A late write would undo the owner's last settlements, and charge its open reservations again.
-	if r.family().meets(s.family()) && anchor.supersedes(s) {
+	if r.family().meets(s.family()) && anchor.supersedes(s) && !isContinued {
 		r.adopt(s)
 		return
 	}
@@ -213,9 +215,11 @@ func (f *fork) supersedes(s state) bool {
 // The usage on its disk would then be dropped as a late write.
 func (f *fork) mayHaveSuccessor() bool {
 	isFromMarked := f.Known.Claim == f.Claim
-	wasHandedOff := f.Lost != "" && f.Lost != f.Known.Claim.Owner
-	return isFromMarked || wasHandedOff
+	return isFromMarked || f.wasHandedOff()
 }
+
+// wasHandedOff reports whether the base is from an owner before the one that was lost.
+func (f *fork) wasHandedOff() bool { return f.Lost != "" && f.Lost != f.Known.Claim.Owner }
 
 // rebase is replace for a state with any label.
 func (r *round) rebase(f *fork, s state) {

@@ -20,6 +20,8 @@ type DiskState struct {
 	history history
 	logged  time.Time   // when history was written; zero if no disk has one
 	others  []DiskState // complete states of other origins, or of any if this one is provisional
+
+	written map[string]time.Time // by node: the time of its last batch in Batches
 }
 
 func (s *DiskState) state() state {
@@ -130,11 +132,13 @@ func combine(byNode map[string][]table.Batch) (s DiskState) {
 	for _, f := range s.history.forks {
 		f.Restored = true
 	}
+	s.written = make(map[string]time.Time)
 	for _, node := range nodes {
 		for _, b := range byNode[node] {
 			awaits := func(f *fork) bool { return f.Waiting[node] && f.takesDiskOf(node) && b.Wall.Before(f.Began) }
 			if !IsPiece(b.Blob) && (node == writer || !slices.ContainsFunc(s.history.forks, awaits)) {
 				s.Batches = append(s.Batches, b)
+				s.written[node] = b.Wall
 			}
 		}
 	}
@@ -165,7 +169,14 @@ func logIn(batches []table.Batch) (l Log, written time.Time) {
 
 // takesDiskOf reports whether the disk of a node can be newer than the base.
 func (f *fork) takesDiskOf(node string) bool {
-	return !f.takesStates() && f.Known.Seq != finalSeq && (f.Known.isZero() || node == f.Lost)
+	if f.takesStates() {
+		return false
+	}
+	// An owner's last state is newer than its disk, but not than the disk of the node that it has handed off to.
+	if f.Known.Seq == finalSeq && !f.wasHandedOff() {
+		return false
+	}
+	return f.Known.isZero() || node == f.Lost
 }
 
 // takesStates reports whether a fork takes whole states from disks, and not the batches since its base.
