@@ -68,61 +68,13 @@ func testOwnSecrets(n *namespace) {
 	write(n.T, n.dir+"/limits.yaml", paidPolicies)
 	write(n.T, n.dir+"/definition.yaml", serviceMonitors)
 	n.sh("kubectl create -f definition.yaml")
-	n.sh(block(n.T, chartGuide, "limits-keys"))
+	n.sh("kubectl create secret generic own --from-literal=secret=$(openssl rand -hex 32) " +
+		"--from-literal=admin-token=$(drossel token generate)")
+	n.sh(install + "--wait --set-file policies=limits.yaml --set clusterSecret.existingSecret=own,adminToken.existingSecret=own")
 	n.sh(block(n.T, chartGuide, "limits-scrape"))
 	n.want(`token=$(kubectl get secret limits-scrape -o jsonpath={.data.token} | base64 -d)
 		curl -fsS -H "Authorization: Bearer $token" "$(kubectl get service drossel -o jsonpath={.spec.clusterIP}):7080/metrics"`,
 		"drossel_detached 0")
-}
-
-// testRollbacks: no rollback brings a replaced admin token back. No pod starts.
-func testRollbacks(n *namespace) {
-	key := func(name string) string {
-		return n.sh("kubectl get secret drossel-keys -o jsonpath={.data." + name + "} | base64 -d")
-	}
-	const idle = "--set replicas=0"
-	n.sh(install + idle)
-	secret := key("secret")
-	n.sh(upgrade + "--set zone=a")
-	n.sh(`kubectl patch secret drossel-keys -p '{"stringData": {"admin-token": "drossel_edited"}}'; helm rollback drossel 1`)
-	if token := key("admin-token"); token != "drossel_edited" {
-		n.Errorf("the token is %q after a rollback over its edit", token)
-	}
-	n.sh("! " + upgrade + "--wait --timeout 10s --set replicas=1,adminToken.existingSecret=typo; helm rollback drossel 1")
-	if token := key("admin-token"); token != "drossel_edited" {
-		n.Errorf("the token is %q after a move that has failed", token)
-	}
-	n.sh("kubectl create secret generic own --from-literal=admin-token=drossel_own")
-	n.sh(upgrade + "--set adminToken.existingSecret=own; helm rollback drossel 1")
-	if token := key("admin-token"); !strings.HasPrefix(token, "drossel_unused_") {
-		n.Errorf("the token is %q after a rollback over its move", token)
-	}
-	n.sh("helm uninstall drossel;" + install + idle)
-	if key("secret") != secret || secret == "" {
-		n.Error("the cluster's secret has changed")
-	}
-}
-
-// testWithoutHooks: the keys survive upgrades, rollbacks and a reinstallation, with and without hooks.
-func testWithoutHooks(n *namespace) {
-	withoutHooks := install + "--no-hooks --wait --set replicas=1" + quota("quota", 10)
-	check := func(token, left string) {
-		n.Helper()
-		n.sh("kubectl delete pod drossel-0")
-		n.awaitReady(1)
-		n.want("DROSSEL_ADDR=$(kubectl get pod drossel-0 -o jsonpath={.status.podIP}):7080 DROSSEL_TOKEN="+token+
-			" drossel check api ann", left+" of 10")
-	}
-	n.sh(withoutHooks)
-	n.want(inPod+"check api ann", "9 of 10")
-	token := n.sh("kubectl get secret drossel-keys-fallback -o jsonpath={.data.admin-token} | base64 -d")
-	n.sh(upgrade + "--no-hooks; helm rollback drossel 1; helm uninstall drossel --wait;" + withoutHooks)
-	check(token, "8")
-	n.sh(upgrade)
-	check(token, "7")
-	edited := n.sh("drossel token generate")
-	n.sh(`kubectl patch secret drossel-keys -p '{"stringData": {"admin-token": "` + edited + `"}}'; helm rollback drossel 1`)
-	check(edited, "6")
 }
 
 // testCorrections breaks an installation and then two upgrades, and corrects each with one command.

@@ -31,7 +31,7 @@ func TestCluster(t *testing.T) {
 		"guide":       testGuide,
 		"own-secrets": testOwnSecrets,
 		"rollbacks":   testRollbacks,
-		"no-hooks":    testWithoutHooks,
+		"generated":   testGeneratedKeys,
 		"upgrades":    testUpgrades,
 		"single":      testOneReplica,
 		"previous":    testPreviousChart,

@@ -170,7 +170,7 @@ func TestReplicas(t *testing.T) {
 
 // TestKeys: the chart makes keys once, and takes those that it is given.
 func TestKeys(t *testing.T) {
-	first, second := must(t, "").hooks.Secret, must(t, "").hooks.Secret
+	first, second := must(t, "").Secret, must(t, "").Secret
 	for _, name := range []string{"secret", "admin-token"} {
 		if len(first.Data[name]) < 43 || string(first.Data[name]) == string(second.Data[name]) {
 			t.Errorf("%s is %q, and in another release %q", name, first.Data[name], second.Data[name])
@@ -179,12 +179,12 @@ func TestKeys(t *testing.T) {
 	if first.Annotations["helm.sh/resource-policy"] != "keep" {
 		t.Error("helm uninstall removes the secret, without which disks can't be read")
 	}
-	upgraded, err := render(t, "", first)
+	upgraded, err := render(t, "", first, must(t, "").Service["drossel-nodes"])
 	if err != nil {
 		t.Fatal(err)
 	}
-	if upgraded.Secret != nil || upgraded.hooks.Secret != nil {
-		t.Error("an upgrade writes the keys again")
+	if !maps.EqualFunc(first.Data, upgraded.Secret.Data, slices.Equal) {
+		t.Errorf("an upgrade has changed the keys from %q to %q", first.Data, upgraded.Secret.Data)
 	}
 	disk := new(corev1.PersistentVolumeClaim)
 	disk.Name = "data-drossel-0"
@@ -196,7 +196,7 @@ func TestKeys(t *testing.T) {
 	}
 	given := must(t, "clusterSecret: {existingSecret: a, key: b}\nadminToken: {existingSecret: c}")
 	from := given.pod().Spec.Volumes[0].Projected.Sources
-	if given.Secret != nil || given.hooks.Secret != nil || from[0].Secret.Name != "a" || from[0].Secret.Items[0].Key != "b" || from[1].Secret.Name != "c" || from[1].Secret.Items[0].Key != "admin-token" {
+	if given.Secret != nil || from[0].Secret.Name != "a" || from[0].Secret.Items[0].Key != "b" || from[1].Secret.Name != "c" || from[1].Secret.Items[0].Key != "admin-token" {
 		t.Errorf("%+v, and a Secret %+v", from, given.Secret)
 	}
 }

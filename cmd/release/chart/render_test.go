@@ -2,7 +2,6 @@ package chart
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"io"
 	"maps"
@@ -45,10 +44,9 @@ type release struct {
 	HorizontalPodAutoscaler *autoscalingv2.HorizontalPodAutoscaler
 	ServiceMonitor          *serviceMonitor
 
-	hooks    *release // the objects that Helm creates before or after an upgrade
-	Job      *batchv1.Job
-	fallback *corev1.Secret
-	notes    string
+	hooks *release // the objects that Helm creates before an upgrade
+	Job   *batchv1.Job
+	notes string
 }
 
 // serviceMonitor has the fields of monitoring.coreos.com/v1 that the chart sets, by the names that the Prometheus operator gives them.
@@ -131,9 +129,6 @@ func (r *release) add(t *testing.T, name string, text []byte) {
 		return
 	}
 	field := reflect.ValueOf(r).Elem().FieldByName(is.Kind)
-	if is.Kind == "Secret" && strings.Contains(string(text), "-keys-fallback\n") {
-		field = reflect.ValueOf(&r.fallback).Elem()
-	}
 	if !field.IsValid() || !field.IsNil() {
 		t.Fatalf("%s: a second %s, or one that is not expected", name, is.Kind)
 	}
@@ -156,15 +151,6 @@ var apiVersions = map[string]string{
 // texts returns what the templates make, by their names.
 func texts(t *testing.T, values string, have ...metav1.Object) (map[string]string, error) {
 	t.Helper()
-	return textsBy(t, "v4.2.0", values, have...)
-}
-
-// withoutAPI stands for helm template in textsBy.
-const withoutAPI = ""
-
-// textsBy is texts for a version of Helm.
-func textsBy(t *testing.T, version, values string, have ...metav1.Object) (map[string]string, error) {
-	t.Helper()
 	ours, err := loader.Load(".")
 	if err != nil {
 		t.Fatal(err)
@@ -174,14 +160,9 @@ func textsBy(t *testing.T, version, values string, have ...metav1.Object) (map[s
 		t.Fatalf("%v:\n%s", err, values)
 	}
 	options := common.ReleaseOptions{Name: "drossel", Namespace: "limits", IsInstall: len(have) == 0, IsUpgrade: len(have) > 0}
-	capabilities := common.DefaultCapabilities.Copy()
-	capabilities.HelmVersion.Version = cmp.Or(version, "v4.2.0")
-	all, err := util.ToRenderValues(ours, given, options, capabilities)
+	all, err := util.ToRenderValues(ours, given, options, nil)
 	if err != nil {
 		return nil, err
-	}
-	if version == withoutAPI {
-		return engine.Render(ours, all)
 	}
 	return engine.RenderWithClientProvider(ours, all, objects{have: have})
 }
@@ -199,11 +180,6 @@ func (o objects) GetClientFor(_, kind string) (dynamic.NamespaceableResourceInte
 }
 
 func (o objects) Namespace(string) dynamic.ResourceInterface { return o }
-
-// List tells the chart that it has the API. The chart reads no items.
-func (o objects) List(context.Context, metav1.ListOptions) (*unstructured.UnstructuredList, error) {
-	return new(unstructured.UnstructuredList), nil
-}
 
 func (o objects) Get(_ context.Context, name string, _ metav1.GetOptions, _ ...string) (*unstructured.Unstructured, error) {
 	for _, have := range o.have {

@@ -16,15 +16,11 @@ func mounted(t *testing.T, r *release, folder, ip string) []string {
 	t.Helper()
 	certificate, key := authority.New(t, "ours").Issue(t, time.Now().Add(time.Hour))
 	files := map[string][]byte{"keys/secret": []byte("sixteen bytes or more"), "keys/admin-token": []byte("drossel_abcdefghijklmnop"), "tls/tls.crt": certificate, "tls/tls.key": key}
-	if keys := r.hooks.Secret; keys != nil {
-		files["keys/secret"], files["keys/admin-token"] = keys.Data["secret"], keys.Data["admin-token"]
+	if r.Secret != nil {
+		files["keys/secret"], files["keys/admin-token"] = r.Secret.Data["secret"], r.Secret.Data["admin-token"]
 	}
-	for _, source := range r.pod().Spec.Volumes[0].Projected.Sources {
-		for _, item := range source.Secret.Items {
-			if strings.HasPrefix(item.Path, "llm-") {
-				files["keys/"+item.Path] = []byte("sk-of-" + source.Secret.Name + "-" + item.Key)
-			}
-		}
+	for _, source := range r.pod().Spec.Volumes[0].Projected.Sources[2:] { // the credentials of upstreams
+		files["keys/"+source.Secret.Items[0].Path] = []byte("sk-of-" + source.Secret.Name + "-" + source.Secret.Items[0].Key)
 	}
 	write(t, folder, files)
 	if r.ConfigMap != nil {

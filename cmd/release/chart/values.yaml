@@ -35,9 +35,9 @@ validatePolicies: true
 zone: ""
 zoneFromNode: true
 
-# The cluster secret and the admin token. Name an existing Secret for each. Otherwise the chart generates the Secret
-# NAME-keys at the first installation, and keeps it. That needs access to the Kubernetes API, so with `helm template`
-# or Argo CD you must name your own Secrets.
+# The cluster secret and the admin token. By default, both come from the Secret NAME-keys. Create it before you install:
+# otherwise the chart generates it, and a rollback undoes your changes to it. With `helm template` or Argo CD, the
+# chart cannot see it, so you must name your Secrets here.
 clusterSecret:
   existingSecret: ""
   key: secret

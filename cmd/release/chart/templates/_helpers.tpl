@@ -25,16 +25,26 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{- lookup "v1" "Service" .Release.Namespace (printf "%s-nodes" (include "drossel.name" .)) | dig "metadata" "annotations" "drossel.dev/token-secret" "" }}
 {{- end }}
 
-{{/* Not empty if the generated keys have to be in the manifest, and not in a hook. */}}
+{{/* Not empty if the chart manages the Secret with the keys, and so each revision contains them. */}}
 {{- define "drossel.keysInManifest" -}}
 {{- if not (and .Values.clusterSecret.existingSecret .Values.adminToken.existingSecret) }}
 {{- $stored := lookup "v1" "Secret" .Release.Namespace (include "drossel.keys" .) }}
-{{- /* Without the API, as in Argo CD, a hook would replace the keys at each sync, even where their changes are ignored. */}}
-{{- $isOffline := and (not $stored) (not (lookup "v1" "Secret" .Release.Namespace "")) }}
-{{- /* Earlier charts had them there. Helm before 4.2 cannot roll back to such a revision from one without them. */}}
-{{- $isOwned := dig "metadata" "annotations" "meta.helm.sh/release-name" "" $stored }}
-{{- $wasInManifest := and .Release.IsUpgrade $isOwned (not (include "drossel.mountedTokenSecret" .)) }}
-{{- if or $isOffline (and $wasInManifest (semverCompare "<4.2.0-0" .Capabilities.HelmVersion.Version)) }}true{{ end }}
+{{- $isManaged := dig "metadata" "annotations" "meta.helm.sh/release-name" "" $stored }}
+{{- /* Follow the running revision. A managed Secret that was replaced by hand has no annotations, so Helm would delete it. */}}
+{{- if lookup "v1" "Service" .Release.Namespace (printf "%s-nodes" (include "drossel.name" .)) }}
+{{- $isManaged = not (include "drossel.mountedTokenSecret" .) }}
+{{- end }}
+{{- if or $isManaged (not $stored) }}true{{ end }}
+{{- end }}
+{{- end }}
+
+{{/* Not empty if the default Secret has an admin token other than the one that the pods will read. */}}
+{{- define "drossel.hasFormerToken" -}}
+{{- $source := .Values.adminToken }}
+{{- $former := lookup "v1" "Secret" .Release.Namespace (include "drossel.keys" .) | dig "data" "admin-token" "" | b64dec | trim }}
+{{- if and $former $source.existingSecret }}
+{{- $current := lookup "v1" "Secret" .Release.Namespace $source.existingSecret | dig "data" $source.key "" | b64dec | trim }}
+{{- if ne $current $former }}true{{ end }}
 {{- end }}
 {{- end }}
 

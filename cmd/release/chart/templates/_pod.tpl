@@ -182,16 +182,11 @@ spec:
         defaultMode: 0440
         sources:
           {{- $keys := include "drossel.keys" . }}
-          {{- if not (and $v.clusterSecret.existingSecret $v.adminToken.existingSecret) }}
-          - secret: {name: {{ $keys }}-fallback, optional: true} # for --no-hooks; the sources below override its files
-          {{- end }}
           - secret:
               name: {{ $v.clusterSecret.existingSecret | default $keys }}
-              optional: {{ not $v.clusterSecret.existingSecret }}
               items: [{key: {{ $v.clusterSecret.existingSecret | empty | ternary "secret" $v.clusterSecret.key | quote }}, path: secret}]
           - secret:
               name: {{ $v.adminToken.existingSecret | default $keys }}
-              optional: {{ not $v.adminToken.existingSecret }}
               items: [{key: {{ $v.adminToken.existingSecret | empty | ternary "admin-token" $v.adminToken.key | quote }}, path: admin-token}]
           {{- range $llm.upstreams }}
           {{- if .credentialSecret }}
