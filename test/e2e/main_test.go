@@ -82,6 +82,9 @@ func build(source, to string, flags ...string) error {
 // patience is how long anything may take that should take seconds at most.
 const patience = time.Minute
 
+// scriptTimeout ends a script of the manual that hangs. Some compile Drossel and its dependencies beside other tests.
+const scriptTimeout = 15 * time.Minute
+
 // waitFor waits for a condition.
 func waitFor(t *testing.T, what string, holds func() bool) {
 	t.Helper()

@@ -134,7 +134,7 @@ func (b block) try(t *testing.T, dir string, env ...string) {
 	if strings.Contains(b.text, "--llm-upstream") {
 		b.text = withMockProvider(t, b.text)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), scriptTimeout)
 	defer cancel()
 	cmd := apart(ctx, t, regexp.MustCompile(`(?m)^test/run.*$`).ReplaceAllString(b.text, "")) // test/run is what runs this
 	cmd.Dir, cmd.Env = dir, append(cmd.Env, env...)

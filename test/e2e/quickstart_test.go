@@ -8,7 +8,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/drossel-dev/drossel/test/machine"
 )
@@ -121,7 +120,7 @@ func (q quickStart) follow(t *testing.T, setup string) string {
 	if strings.Contains(script, "--llm-upstream") {
 		script = withMockProvider(t, script)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), scriptTimeout)
 	defer cancel()
 	cmd := apart(ctx, t, setup+script)
 	cmd.Dir, cmd.Env = dir, append(cmd.Env, env...)

@@ -58,7 +58,7 @@ stage_static() {
 	go vet ./... # test/arch type-checks the code for other systems
 }
 
-# The plain steps use Go's default flags, so that they share the build cache with every other go command.
+# The plain command uses Go's default flags, so that it shares the build cache with every other go command.
 stage_unit() {
 	relax_gc
 	step "go test ./..."
@@ -110,6 +110,7 @@ background_race() { echo "$(race_mode) ${race_flags[*]} -cpu 1 ./test/sim"; }
 stage_race() {
 	relax_gc
 	step "the tests of concurrent code, with the race detector"
+	export CGO_ENABLED=1
 	has_race_detector || missing_prerequisite "the race detector: install a C compiler (Debian: gcc)"
 	export DROSSEL_TEST_MODE
 	DROSSEL_TEST_MODE=$(race_mode)

@@ -70,7 +70,8 @@ enable_long_tests() { export DROSSEL_TEST_MODE=${mode#--}; }
 background='' # STAGE:PROCESS-GROUP of each that has not been awaited
 start_background() {
 	declare -F "background_$stage" >/dev/null || return 0
-	"background_$stage" | sed -E 's/^([a-z]*) /DROSSEL_TEST_MODE=\1 go test -vet=off -timeout 3h /' >"$temp/$stage.tests"
+	"background_$stage" | sed -E -e 's/^([a-z]*) /DROSSEL_TEST_MODE=\1 go test -vet=off -timeout 3h /' \
+		-e '/ -race /s/^/CGO_ENABLED=1 /' >"$temp/$stage.tests"
 	set -m
 	GOGC=400 nice -n 19 xargs -P 2 -L 1 env <"$temp/$stage.tests" >"$temp/$stage.log" 2>&1 &
 	background="$background $stage:$!"
