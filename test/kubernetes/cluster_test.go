@@ -32,6 +32,8 @@ func TestCluster(t *testing.T) {
 		"own-secrets": testOwnSecrets,
 		"rollbacks":   testRollbacks,
 		"generated":   testGeneratedKeys,
+		"one-key":     testOneOwnKey,
+		"narrow-role": testNarrowRole,
 		"upgrades":    testUpgrades,
 		"single":      testOneReplica,
 		"previous":    testPreviousChart,

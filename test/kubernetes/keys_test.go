@@ -28,7 +28,7 @@ func testRollbacks(n *namespace) {
 		rollback := "helm rollback drossel 1" + flags
 		n.wantKeysKept("first", install+idle+flags+";"+upgrade+"--set zone=a"+flags)
 		n.wantKeysKept("edited", rollback)
-		n.want("! "+move+" 2>&1", "Put the new token into both")
+		n.want("! "+move+" 2>&1", "put the new token into both")
 		n.wantKeysKept("moved", move+";"+rollback+"; helm uninstall drossel")
 	}
 }
@@ -44,4 +44,32 @@ func testGeneratedKeys(n *namespace) {
 	n.want("! helm get manifest drossel --revision 1 2>&1", "not found")
 	n.wantKeysKept("first", "helm uninstall drossel;"+install+idle+";"+upgrade)
 	n.wantKeysKept("edited", "helm rollback drossel 1")
+}
+
+// testOneOwnKey: the guide's commands do not change which keys the pods read.
+func testOneOwnKey(n *namespace) {
+	const volumes = "kubectl get statefulset drossel -o jsonpath={.spec.template.spec.volumes}"
+	n.sh("kubectl create secret generic own --from-literal=admin-token=own --from-literal=secret=own")
+	for _, value := range []string{"adminToken", "clusterSecret"} {
+		n.sh(install + idle + "--set " + value + ".existingSecret=own")
+		before := n.sh(volumes)
+		n.sh(block(n.T, chartGuide, "owner=helm"))
+		n.want(volumes, before)
+		n.wantKeysKept("edited", "helm rollback drossel 2; helm uninstall drossel")
+		n.sh("kubectl delete secret drossel-keys")
+	}
+}
+
+// testNarrowRole: as with 0.5, a deployer needs rights only for the kinds of objects that it deploys.
+func testNarrowRole(n *namespace) {
+	grant := func(role, resources string) {
+		n.sh("kubectl create role " + role + " --verb '*' --resource " + resources)
+		n.sh("kubectl create rolebinding " + role + " --user deployer --role " + role)
+	}
+	const flags = idle + "--kube-as-user deployer "
+	grant("objects", "configmaps,services,serviceaccounts,statefulsets,networkpolicies,poddisruptionbudgets")
+	n.sh("export HELM_DRIVER=configmap;" + install + flags + "--set clusterSecret.existingSecret=a,adminToken.existingSecret=a;" +
+		upgrade + flags + "; helm uninstall drossel")
+	grant("secrets", "secrets")
+	n.want(install+flags+";"+upgrade+flags, "REVISION: 2")
 }

@@ -20,34 +20,6 @@ app.kubernetes.io/instance: {{ .Release.Name }}
 {{ include "drossel.name" . }}-keys
 {{- end }}
 
-{{/* The Secret with the admin token of the running revision. It is empty if there is none, or if it has the keys in its manifest. */}}
-{{- define "drossel.mountedTokenSecret" -}}
-{{- lookup "v1" "Service" .Release.Namespace (printf "%s-nodes" (include "drossel.name" .)) | dig "metadata" "annotations" "drossel.dev/token-secret" "" }}
-{{- end }}
-
-{{/* Not empty if the chart manages the Secret with the keys, and so each revision contains them. */}}
-{{- define "drossel.keysInManifest" -}}
-{{- if not (and .Values.clusterSecret.existingSecret .Values.adminToken.existingSecret) }}
-{{- $stored := lookup "v1" "Secret" .Release.Namespace (include "drossel.keys" .) }}
-{{- $isManaged := dig "metadata" "annotations" "meta.helm.sh/release-name" "" $stored }}
-{{- /* Follow the running revision. A managed Secret that was replaced by hand has no annotations, so Helm would delete it. */}}
-{{- if lookup "v1" "Service" .Release.Namespace (printf "%s-nodes" (include "drossel.name" .)) }}
-{{- $isManaged = not (include "drossel.mountedTokenSecret" .) }}
-{{- end }}
-{{- if or $isManaged (not $stored) }}true{{ end }}
-{{- end }}
-{{- end }}
-
-{{/* Not empty if the default Secret has an admin token other than the one that the pods will read. */}}
-{{- define "drossel.hasFormerToken" -}}
-{{- $source := .Values.adminToken }}
-{{- $former := lookup "v1" "Secret" .Release.Namespace (include "drossel.keys" .) | dig "data" "admin-token" "" | b64dec | trim }}
-{{- if and $former $source.existingSecret }}
-{{- $current := lookup "v1" "Secret" .Release.Namespace $source.existingSecret | dig "data" $source.key "" | b64dec | trim }}
-{{- if ne $current $former }}true{{ end }}
-{{- end }}
-{{- end }}
-
 {{- define "drossel.serviceAccount" -}}
 {{ .Values.serviceAccount.name | default (.Values.serviceAccount.create | ternary (include "drossel.name" .) "default") }}
 {{- end }}

@@ -32,7 +32,7 @@ metadata:
     {{- include "drossel.labels" . | nindent 4 }}
   {{- if not (include "drossel.keysInManifest" .) }}
   annotations:
-    drossel.dev/token-secret: {{ $v.adminToken.existingSecret | default (include "drossel.keys" .) | quote }} # for the next upgrade
+    drossel.dev/token-source: {{ include "drossel.tokenSource" . | quote }} # for the next upgrade
   {{- end }}
 spec:
   clusterIP: None
