@@ -10,8 +10,8 @@ import (
 func capacityOf(n *Node) func() overview.Capacity {
 	disks := new(diskspace.Watcher)
 	for _, s := range []any{n.cfg.Store, n.cfg.Groups} {
-		if s, ok := s.(interface{ Dir() string }); ok {
-			disks.Dirs = append(disks.Dirs, s.Dir())
+		if dir := dirOf(s); dir != "" {
+			disks.Dirs = append(disks.Dirs, dir)
 		}
 	}
 	if n.cfg.Meter != nil {

@@ -5,6 +5,14 @@ import (
 	"time"
 )
 
+// dirOf returns the directory of a store, or "" if it has none.
+func dirOf(store any) string {
+	if s, ok := store.(interface{ Dir() string }); ok {
+		return s.Dir()
+	}
+	return ""
+}
+
 // A hangingStore knows whether its disk has stopped answering. Package node/store implements it.
 type hangingStore interface{ Hangs() bool }
 

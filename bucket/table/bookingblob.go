@@ -105,8 +105,15 @@ func (in *importer) readBooking(kind uint64) {
 		}
 		in.lock(upToCeiling)
 		defer in.p.unlock()
+		if isJournalMark(number) {
+			in.applyJournalMark(number)
+			return
+		}
 		bs := in.table.ensureBookings(in.p)
 		bs.remove(number)
+		if kind == bookingGone {
+			bs.markChanged(number) // for the disk of a replica
+		}
 		if kind == bookingDone {
 			if bs.mayBeID(time.Duration(until) * time.Second) {
 				bs.addID(number)
@@ -178,4 +185,5 @@ func (in *importer) readOpenBooking(limits uint64) {
 	}
 	bs.add(number, b)
 	bs.schedule(b)
+	bs.markChanged(number)
 }

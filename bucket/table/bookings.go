@@ -26,6 +26,8 @@ type bookings struct {
 	order []uint64 // keys of done in eviction order, excluding request IDs
 	// openChecks counts the entries of open that use the memory budget for request IDs.
 	openChecks int
+	// sweptMinute is when the loading of a journal last expired done.
+	sweptMinute uint32
 }
 
 const (
@@ -126,6 +128,7 @@ func (bs *bookings) schedule(b *reservation) {
 
 // remember records a number as done until the given instant, if there is memory for it.
 func (bs *bookings) remember(number uint64, until bucket.Instant) {
+	bs.markChanged(number) // even without room, because a copy may have it as open
 	before, known := bs.done[number]
 	if !known {
 		if !bs.hasRoom() {
@@ -135,7 +138,6 @@ func (bs *bookings) remember(number uint64, until bucket.Instant) {
 		bs.table.reservationBytes.Add(doneBytes)
 	}
 	bs.done[number] = max(before, secondOf(until+bucket.Instant(clockSlack)))
-	bs.markChanged(number)
 }
 
 func (bs *bookings) isDone(number uint64, now bucket.Instant) bool {
@@ -143,8 +145,9 @@ func (bs *bookings) isDone(number uint64, now bucket.Instant) bool {
 	return known && until >= secondOf(now)
 }
 
-// secondOf truncates an instant to seconds, for compact storage.
-func secondOf(at bucket.Instant) uint32 { return uint32(uint64(at) / uint64(time.Second)) }
+// secondOf truncates an instant to seconds, for compact storage. They count from 17 years before instant 0,
+// because a blob from disk is older than the process. The result is never 0.
+func secondOf(at bucket.Instant) uint32 { return uint32(max(int64(at)/int64(time.Second)+1<<29, 1)) }
 
 // hasRoom reports whether there is memory for one more reservation. It evicts the oldest done
 // numbers if necessary.

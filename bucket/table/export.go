@@ -94,6 +94,9 @@ func (t *Table) export(
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	x.writeHeader(p)
+	if x.journalMark != 0 {
+		x.writeBookingHead(bookingGone, x.journalMark)
+	}
 	for _, id := range ids {
 		end := len(x.blob)
 		x.writeID(p, id)
@@ -119,6 +122,8 @@ type exporter struct {
 	durable    bool // write only durable groups
 	groupsOnly bool // omit overrides and reservations
 	groups     *int // if not nil, counts the groups written
+
+	journalMark uint64 // if not 0, durable reservations are written and counted too
 }
 
 func (x *exporter) writeHeader(p *partition) {
@@ -135,7 +140,9 @@ func (x *exporter) writeHeader(p *partition) {
 // several groups if the number of its untagged limits has changed.
 func (x *exporter) writeID(p *partition, id bucket.ID) {
 	if IsBooking(id) {
-		if !x.durable && !x.groupsOnly {
+		if x.journalMark != 0 {
+			x.writeDurableBooking(p.bookings(), id.Lo)
+		} else if !x.durable && !x.groupsOnly {
 			x.writeBooking(p.bookings(), id.Lo)
 		}
 		return

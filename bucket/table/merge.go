@@ -109,6 +109,9 @@ type Divergence struct {
 	Repeats map[uint64]Repeat
 	// OwnerLost leaves out the limits that TakenOver has refilled or emptied.
 	OwnerLost bool
+	// Into, unless nil, is the partition of this table that gets the corrections. It may lack open
+	// reservations of Before, because an earlier Diff has omitted them.
+	Into *int
 }
 
 // Diff returns by how much the usage of durable limits at now is higher in d.After than in d.Before.
@@ -123,7 +126,11 @@ func (t *Table) Diff(d Divergence, now bucket.Instant, wall time.Time) ([]Correc
 	sums := make(usageSums)
 	sums.addSlots(both, after, now, 1)
 	sums.addSlots(both, before, now, -1)
-	sums.omitReservations(before.bookings(), after.bookings(), d.Repeats, now)
+	sums.omitReservations(before.bookings(), after.bookings(), d.Repeats)
+	sums.omitEnded(before.bookings(), after.bookings(), func(number uint64, b *reservation) bool {
+		_, repeated := d.Repeats[number]
+		return repeated || (d.Into != nil && t.endsElsewhere(*d.Into, number, b, after.bookings(), now))
+	}, now)
 	all := sums.corrections(d.OwnerLost)
 	var age time.Duration
 	if len(d.After) > 0 {
@@ -272,44 +279,6 @@ func (s usageSums) add(id bucket.ID, limits []bucket.Limit, costs []int64, sign 
 	for j := range sum.costs {
 		if i := predecessor(limits, &sum.group.limits[j], j); i >= 0 {
 			sum.costs[j] += sign * costs[i]
-		}
-	}
-}
-
-// omitReservations subtracts the usage that reaches the new owner in another way: repeats, and open
-// reservations, which it charges in full when they are replayed or settled. before and after may be
-// nil.
-func (s usageSums) omitReservations(before, after *bookings, repeats map[uint64]Repeat, now bucket.Instant) {
-	add := func(b *reservation, sign int64) {
-		if b != nil {
-			s.add(b.id, b.group.limits, b.costsIn(b.group), sign)
-		}
-	}
-	if after != nil {
-		for number, b := range after.open {
-			if after.includes(number) { // a merge has added its settlement
-				continue
-			}
-			if _, repeated := repeats[number]; repeated || !b.isCheck { // a check is never settled
-				add(b, -1)
-				add(before.lookup(number), 1)
-			}
-		}
-	}
-	if before != nil {
-		for number, b := range before.open {
-			_, repeated := repeats[number]
-			expired := b.autoRefunds() && b.expires <= now // the new owner has refunded it
-			isGone := after.lookup(number) == nil
-			isSettled := (isGone || after.includes(number)) && !before.includes(number)
-			if isSettled && repeated || isGone && expired {
-				add(b, 1)
-			}
-		}
-	}
-	for number, r := range repeats {
-		if after.includes(number) && !before.includes(number) {
-			s.add(r.ID, r.Limits, r.Costs, -1)
 		}
 	}
 }

@@ -53,5 +53,5 @@ func (b Batch) HasReservations() bool {
 		r.Int63() // how long ago the owner was lost
 	}
 	kind := r.Uvarint() & (1<<kindBits - 1)
-	return r.Err() == nil && kind == blobBooking
+	return r.Err() == nil && kind == blobBooking && !isJournalMark(r.Uint64())
 }

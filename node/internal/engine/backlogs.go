@@ -97,7 +97,7 @@ func (b *Backlogs) flush(ctx context.Context, left func() int) {
 
 // WarnOfLoss logs the usage that still waits for owners when the node stops.
 func (b *Backlogs) WarnOfLoss() {
-	if keys := b.forOwners(); keys > 0 {
+	if keys := b.forOwners() - b.outbox.Savable(); keys > 0 {
 		b.cl.Log.Warn("this node admitted usage by fallback that its owners have not charged, and that usage is lost; "+
 			"restore the network before you stop more nodes", "keys", keys)
 	}

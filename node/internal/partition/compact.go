@@ -83,8 +83,8 @@ func (m *Manager) allBatches(kept []table.Batch, skip []bool) iter.Seq[table.Bat
 			if skip[part] {
 				continue
 			}
-			if m.isOwned(part) && !m.exportBatches(m.owned, part, m.owned.IDs(part, nil), yield) ||
-				m.isReplica(part) && !m.exportBatches(m.replicas, part, m.replicas.IDs(part, nil), yield) {
+			if m.isOwned(part) && !m.exportBatches(m.owned, part, allOf(m.owned, part), yield) ||
+				m.isReplica(part) && !m.exportBatches(m.replicas, part, allOf(m.replicas, part), yield) {
 				return
 			}
 			m.writer.logs[part] = merge.Cursor{}

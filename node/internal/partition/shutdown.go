@@ -10,11 +10,12 @@ import (
 // A node that stops without handing over a partition writes its reservations and request IDs after its
 // groups. They are valid only as long as no group of the partition is written later, on any disk:
 // otherwise a reservation that has ended since would return its tokens a second time.
+// From cluster version 4 every write has reservations, and there is no such batch.
 
 // SaveReservations writes the open reservations of durable limits, and request IDs. Call it
 // after Flush, and not for data of version 0: older releases would read them even when they are outdated.
 func (m *Manager) SaveReservations() {
-	if m.cfg.Disk == nil || m.writer.failed.Load() || !m.cfg.Limits.Durable() {
+	if m.cfg.Disk == nil || m.writer.hasReservations || m.writer.failed.Load() || !m.cfg.Limits.Durable() {
 		return
 	}
 	_, err := m.writeBatches(func(yield func(table.Batch) bool) {

@@ -9,7 +9,7 @@ import (
 
 // A claim consumes all tokens of its bucket except for a receipt: a small number derived from its
 // attempt. So no second claim fits, and the bucket itself shows who was first. The owner's memory of
-// the attempt would not be enough, because it is evicted under pressure and is not written to disk.
+// the attempt would not be enough, because it is evicted under pressure and may not be on disk.
 //
 // Release 0.3 claims the same bucket with a limit of one token. Usage carries over between the
 // two limits. One request is billed twice if a node loses against such a claim, crashes before it

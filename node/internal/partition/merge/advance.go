@@ -208,17 +208,23 @@ func (f *fork) keepWaitingAs(other *fork) (marks []ownership.Settlement) {
 // diff returns the difference between s and before, without the operations that were repeated since
 // fork f.
 func (r *round) diff(f *fork, before []table.Batch, s state) []table.Correction {
-	d := table.Divergence{Before: before, After: s.batches, Repeats: make(map[uint64]table.Repeat), OwnerLost: !f.Founding}
-	for _, since := range r.forks[slices.Index(r.forks, f):] {
-		for _, n := range since.notes {
-			if n.kind == noteRepeat {
-				d.Repeats[n.number] = n.Repeat
-			}
-		}
-	}
+	d := table.Divergence{Before: before, After: s.batches, Repeats: r.repeatsSince(f), OwnerLost: !f.Founding, Into: &r.part}
 	corrections, err := r.table.Diff(d, r.now, time.Now())
 	r.err = errors.Join(r.err, err)
 	return corrections
+}
+
+// repeatsSince returns the numbered operations that were applied since fork f.
+func (r *round) repeatsSince(f *fork) map[uint64]table.Repeat {
+	repeats := make(map[uint64]table.Repeat)
+	for _, since := range r.forks[slices.Index(r.forks, f):] {
+		for _, n := range since.notes {
+			if n.kind == noteRepeat {
+				repeats[n.number] = n.Repeat
+			}
+		}
+	}
+	return repeats
 }
 
 // correct passes corrections from a fork through all later ones to the partition. bills are those
@@ -239,6 +245,15 @@ func (r *round) correct(from *fork, corrections []table.Correction, bills Bills)
 func (r *round) amend(f *fork, corrections []table.Correction) {
 	if len(corrections) == 0 || f.isForeign() {
 		return
+	}
+	// The corrections omit the usage of repeats. If the base listed them as included, the next merge would add it.
+	repeats := r.repeatsSince(f)
+	corrections = slices.Clone(corrections)
+	for i, c := range corrections {
+		corrections[i].Numbers = slices.DeleteFunc(slices.Clone(c.Numbers), func(n table.MergedNumber) bool {
+			_, isRepeated := repeats[n.Number]
+			return isRepeated
+		})
 	}
 	amended, err := r.table.Amend(f.included(), corrections, r.now, time.Now())
 	r.err = errors.Join(r.err, err)

@@ -117,9 +117,12 @@ func (s *DiskState) asOf() time.Time {
 // log is still waiting for are left to the fork, or they would be added twice.
 func combine(byNode map[string][]table.Batch) (s DiskState) {
 	nodes, writer := slices.Sorted(maps.Keys(byNode)), ""
+	latest := make(map[string]time.Time) // by node: the last takeover in its log
 	for _, node := range nodes {
 		l, written := logIn(byNode[node])
-		if h, err := l.history(); err == nil && written.After(s.logged) && !h.latest.IsZero() {
+		h, err := l.history()
+		latest[node] = h.latest
+		if err == nil && written.After(s.logged) && !h.latest.IsZero() {
 			s.history = h
 			s.logged = written
 			writer = node
@@ -136,6 +139,11 @@ func combine(byNode map[string][]table.Batch) (s DiskState) {
 	for _, node := range nodes {
 		for _, b := range byNode[node] {
 			awaits := func(f *fork) bool { return f.Waiting[node] && f.takesDiskOf(node) && b.Wall.Before(f.Began) }
+			// The lost owner's side wrote it late. It would hide newer usage, and add what the fork adds again.
+			isLate := func(f *fork) bool { return f.wasMissedBy(node, latest[node]) && f.isJustBefore(b.Wall) }
+			if node != writer && slices.ContainsFunc(s.history.forks, isLate) {
+				continue
+			}
 			if !IsPiece(b.Blob) && (node == writer || !slices.ContainsFunc(s.history.forks, awaits)) {
 				s.Batches = append(s.Batches, b)
 				s.written[node] = b.Wall
@@ -144,6 +152,20 @@ func combine(byNode map[string][]table.Batch) (s DiskState) {
 	}
 	slices.SortStableFunc(s.Batches, func(a, b table.Batch) int { return a.Wall.Compare(b.Wall) })
 	return s
+}
+
+// wasMissedBy reports whether a node has never learned of the takeover. latest is the last one in its log.
+func (f *fork) wasMissedBy(node string, latest time.Time) bool {
+	_, isWaiting := f.Waiting[node]
+	return isWaiting && f.Lost != "" && !f.Minority && !latest.IsZero() && latest.Before(f.Began)
+}
+
+// lateWrites is how long the side of a lost owner may write its last state, as when the owner finds another replica.
+const lateWrites = 10 * time.Second
+
+// isJustBefore reports whether the takeover precedes a write by less than lateWrites. A later batch may be a backup.
+func (f *fork) isJustBefore(written time.Time) bool {
+	return written.After(f.Began) && written.Sub(f.Began) < lateWrites
 }
 
 func lastWrite(byNode map[string][]table.Batch) (last time.Time) {

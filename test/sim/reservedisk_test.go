@@ -1,0 +1,210 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
+)
+
+// A dirDisk is a groupDisk with a directory, as a real store has.
+type dirDisk struct {
+	*groupDisk
+	dir string
+}
+
+func (d dirDisk) Dir() string { return d.dir }
+
+func newQuotasWithDirs(t *testing.T) *lives {
+	dirs := make(map[string]string)
+	for _, name := range fiveNodes {
+		dirs[name] = t.TempDir()
+	}
+	return newQuotasAt(t, 1, fiveNodes, func(c *node.Config) {
+		c.Heal = quotaHeal
+		c.Groups = dirDisk{c.Groups.(*groupDisk), dirs[c.Name]}
+	})
+}
+
+// reserveAll reserves 100 tokens of each key at n1, and returns a function that settles them all at a node.
+func (l *lives) reserveAll(begin bool, life time.Duration) (settle func(at string, tokens int64)) {
+	var ids sync.Map
+	l.eachKey(func(key string) error {
+		req := policy.ReserveRequest{Begin: begin, Life: life, Known: map[string]int64{"tokens": 100}}
+		req.Policy = "llm"
+		req.Key = key
+		r, err := l.get("n1").Reserve(l.t.Context(), req)
+		ids.Store(key, r.ID)
+		return err
+	})
+	return func(at string, tokens int64) {
+		l.eachKey(func(key string) error {
+			id, _ := ids.Load(key)
+			_, err := l.get(at).Settle(l.t.Context(), id.(string), map[string]int64{"tokens": tokens})
+			return err
+		})
+	}
+}
+
+// stopCutOff stops nodes gracefully, although they cannot hand anything off.
+func (l *lives) stopCutOff(names ...string) {
+	for _, name := range names {
+		ctx, cancel := context.WithTimeout(l.t.Context(), time.Second)
+		_ = l.get(name).Leave(ctx)
+		cancel()
+		l.crash(name)
+	}
+}
+
+// TestReservationsSurviveRestarts: wherever usage comes back from a disk, its reservations and request IDs do too.
+func TestReservationsSurviveRestarts(t *testing.T) {
+	machine.Heavy(t)
+	machine.SkipRace(t)
+	type outage func(l *lives, meanwhile func())
+	cutAndRestart := func(stop func(*lives, ...string), lasts time.Duration, names ...string) outage {
+		return func(l *lives, meanwhile func()) {
+			heal := l.cut(names...)
+			time.Sleep(2 * time.Second)
+			meanwhile()
+			stop(l, names...)
+			time.Sleep(lasts)
+			heal()
+			for _, name := range names {
+				l.start(name)
+			}
+		}
+	}
+	for name, happen := range map[string]outage{
+		"one crashes":          cutAndRestart((*lives).crashNow, 0, "n5"),
+		"two crash":            cutAndRestart((*lives).crashNow, 0, "n4", "n5"),
+		"two stop":             cutAndRestart((*lives).stopCutOff, 0, "n4", "n5"),
+		"three crash":          cutAndRestart((*lives).crashNow, 0, "n3", "n4", "n5"),
+		"three crash for long": cutAndRestart((*lives).crashNow, quotaHeal+5*time.Second, "n3", "n4", "n5"),
+		"one restarts without any network": func(l *lives, meanwhile func()) {
+			for _, name := range fiveNodes[:3] {
+				defer l.cut(name)()
+			}
+			time.Sleep(2 * time.Second)
+			meanwhile()
+			l.crashNow("n5")
+			l.start("n5")
+		},
+		"all crash twice": func(l *lives, meanwhile func()) {
+			l.kill()
+			l.begin(fiveNodes...)
+			time.Sleep(2 * time.Second)
+			meanwhile()
+			time.Sleep(time.Second)
+			l.kill()
+			l.begin(fiveNodes...)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newQuotasWithDirs(t)
+				check := func(key string) error {
+					_, err := l.get("n1").Check(t.Context(), policy.Request{Policy: "open", Key: key, Cost: 7, ID: key})
+					return err
+				}
+				before := l.reserveAll(true, time.Minute)
+				during := l.reserveAll(true, time.Minute)
+				after := l.reserveAll(true, time.Minute)
+				l.reserveAll(false, time.Second)   // it expires before the outage
+				l.reserveAll(false, 8*time.Second) // and this one later
+				time.Sleep(time.Second)
+				before("n1", 1)
+				l.eachKey(check)
+				time.Sleep(2 * time.Second)
+
+				happen(l, func() { during("n1", 2) })
+				time.Sleep(10 * time.Second)
+				after("n2", 4)
+				before("n2", 1)
+				l.eachKey(check)
+				l.wantUsed("n2", "llm", 7)
+				l.wantUsed("n2", "open", 107)
+			})
+		})
+	}
+}
+
+// TestSettlementsSurviveStop: a node that is cut off has confirmed settlements, so no caller repeats them.
+func TestSettlementsSurviveStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newQuotasWithDirs(t)
+		settle := l.reserveAll(true, time.Minute)
+		time.Sleep(time.Second)
+		heal := l.cut("n5")
+		time.Sleep(2 * time.Second)
+		settle("n5", 10)
+		l.stopCutOff("n5")
+		if machine.Full() { // it stops again before it has delivered them
+			l.start("n5")
+			l.stopCutOff("n5")
+		}
+		heal()
+		l.start("n5")
+		time.Sleep(5 * time.Second)
+		l.wantUsed("n2", "llm", 10)
+	})
+}
+
+// TestReservationsThroughRandomRestarts: reservations stay open through a series of failures, and are settled or
+// expire at random. In the end every key has exactly the settled usage.
+func TestReservationsThroughRandomRestarts(t *testing.T) {
+	machine.Heavy(t)
+	machine.SkipRace(t)
+	for seed := range uint64(max(*manyLives, 2)) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newQuotasWithDirs(t)
+				r := rand.New(rand.NewPCG(seed, 0))
+				l.reserveAll(true, time.Minute)("n1", 300) // so that a double refund shows in full
+				var open []func(string, int64)
+				settleSome := func() {
+					if len(open) > 0 && r.IntN(2) == 0 {
+						open[0]("n1", 1)
+						open = open[1:]
+					}
+				}
+				const rounds = 5
+				for range rounds {
+					open = append(open, l.reserveAll(true, 10*time.Minute))
+					life := time.Duration(1+r.IntN(10)) * time.Second
+					l.reserveAll(false, life)
+					time.Sleep(time.Duration(r.IntN(1000)) * ms)
+					settleSome()
+					lost := slices.Clone(fiveNodes[1:])
+					r.Shuffle(len(lost), func(i, j int) { lost[i], lost[j] = lost[j], lost[i] })
+					lost = lost[:1+r.IntN(len(lost))]
+					if len(lost) > 2 { // a quorum that takes over and then crashes may miss what was not replicated
+						time.Sleep(300 * ms)
+					}
+					heal := l.cut(lost...)
+					time.Sleep(2 * time.Second)
+					settleSome()
+					restarted := lost[:1+r.IntN(len(lost))]
+					t.Log(lost, "are cut off, and", restarted, "crash")
+					l.crashNow(restarted...)
+					heal()
+					for _, name := range restarted {
+						l.start(name)
+					}
+					time.Sleep(12 * time.Second)
+				}
+				for _, settle := range open {
+					settle("n2", 1)
+				}
+				l.wantUsed("n2", "llm", 300+rounds)
+			})
+		})
+	}
+}
