@@ -178,4 +178,5 @@ func TestSharesAreReleased(t *testing.T) {
 // withQuorum makes a cluster dynamic.
 type withQuorum struct{ cluster.Ownership }
 
-func (withQuorum) IsPart() bool { return false }
+func (withQuorum) HasAuthority(bucket.Instant) bool { return true }
+func (withQuorum) IsPart() bool                     { return false }
