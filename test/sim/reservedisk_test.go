@@ -208,3 +208,49 @@ func TestReservationsThroughRandomRestarts(t *testing.T) {
 		})
 	}
 }
+
+// backupBatches is a backup that keeps only the usage.
+type backupBatches []node.Batch
+
+func (*backupBatches) WriteSettings(node.BackupSettings) error { return nil }
+func (*backupBatches) Finish() error                           { return nil }
+
+func (b *backupBatches) WritePage(p node.BackupPage) error {
+	if p.Counts > 0 {
+		*b = append(*b, p.Batch)
+	}
+	return nil
+}
+
+// TestBackupEndsReservationsOfOlderDisks: the disks have reservations as open whose settlements are in the backup.
+func TestBackupEndsReservationsOfOlderDisks(t *testing.T) {
+	machine.SkipRace(t)
+	for _, names := range [][]string{fiveNodes[:1], fiveNodes[:3]} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newQuotasAt(t, 1, names, func(*node.Config) {})
+			settle := l.reserveAll(false, 5*time.Second)
+			time.Sleep(2 * time.Second)
+			older := make(map[string][]node.Batch)
+			for name, disk := range l.disks {
+				_ = disk.Batches(func(b node.Batch) error {
+					older[name] = append(older[name], b)
+					return nil
+				})
+			}
+			settle("n1", 150)
+			time.Sleep(2 * time.Second)
+			var backup backupBatches
+			if err := l.get("n1").Backup(t.Context(), &backup); err != nil {
+				t.Fatal(err)
+			}
+
+			l.kill()
+			for name, disk := range l.disks {
+				disk.batches = append(older[name], backup...)
+			}
+			l.begin(names...)
+			time.Sleep(5 * time.Second)
+			l.wantUsed("n1", "llm", 150)
+		})
+	}
+}

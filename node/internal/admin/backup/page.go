@@ -61,8 +61,10 @@ func (r *Reader) servePage(_ transport.Hello, q pageRequest) (reply pageReply, e
 	case !r.cl.MayDecide(q.Partition, r.cl.Now()) || r.cl.InMinority():
 		return reply, errors.New("it has no owner with a quorum")
 	}
+	// The open reservations of an older disk would be refunded from the backup's usage. Older versions have none there.
+	endsReservations := r.cl.Finalized(cluster.Version4)
 	err = r.cfg.ReadComplete(q.Partition, func() (err error) {
-		reply, err = readPage(r.cfg.Owned, q, r.cl.Now, pageBytes)
+		reply, err = readPage(r.cfg.Owned, q, endsReservations, r.cl.Now, pageBytes)
 		reply.Blob = append(r.cfg.Label(q.Partition), reply.Blob...)
 		return err
 	})
@@ -70,7 +72,10 @@ func (r *Reader) servePage(_ transport.Hello, q pageRequest) (reply pageReply, e
 }
 
 // readPage reads at least one key, if there is any, and about maxBytes each of buckets and entries.
-func readPage(t *table.Table, q pageRequest, now func() bucket.Instant, maxBytes int) (reply pageReply, err error) {
+// It omits reservations, so they count as spent: most end long before a restore, and are not settled again.
+func readPage(
+	t *table.Table, q pageRequest, endsReservations bool, now func() bucket.Instant, maxBytes int,
+) (reply pageReply, err error) {
 	ids := slices.DeleteFunc(t.IDs(q.Partition, nil), func(id bucket.ID) bool {
 		return table.IsBooking(id) || compareIDs(id, q.From) < 0
 	})
@@ -89,7 +94,7 @@ func readPage(t *table.Table, q pageRequest, now func() bucket.Instant, maxBytes
 	}
 	export := func(ids []bucket.ID, maxBytes int) (taken int) {
 		reply.Wall = time.Now()
-		reply.Blob, taken, reply.Counts = t.ExportDurable(q.Partition, ids, now(), nil, maxBytes)
+		reply.Blob, taken, reply.Counts = t.ExportJournal(q.Partition, ids, endsReservations, now(), nil, maxBytes)
 		return taken
 	}
 	taken := export(ids[:end], maxBytes)
