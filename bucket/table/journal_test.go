@@ -1,6 +1,7 @@
 package table
 
 import (
+	"maps"
 	"math"
 	"testing"
 	"time"
@@ -115,15 +116,20 @@ func TestDiffDoesNotDependOnItsPath(t *testing.T) {
 	settled := former.SnapshotDurable(0, 0, wall)
 	for name, path := range map[string][][]Batch{
 		"directly":                {open, settled},
-		"through an omitted one":  {absent, open, settled},
+		"back after a replay":     {absent, open, settled, open, settled},
+		"back before a replay":    {absent, open, absent, open, settled},
+		"through a replay":        {absent, open, settled},
 		"back from a settlement":  {settled, open, settled},
 		"back from a merge":       {open, settled, open, settled},
 		"back from a reservation": {open, absent, open, settled},
 	} {
 		t.Run(name, func(t *testing.T) {
 			heir := newJournaled(t).load(0, path[0][0].Blob, path[0][1].Blob)
+			repeats := make(map[uint64]Repeat)
 			for i, after := range path[1:] {
-				corrections, err := heir.Diff(Divergence{Before: path[i], After: after, Into: new(0)}, 0, wall)
+				d := Divergence{Before: path[i], After: after, Repeats: repeats}
+				corrections, replayed, err := heir.DiffInto(0, d, func(bucket.ID) bool { return false }, 0, wall)
+				maps.Copy(repeats, replayed)
 				if err != nil {
 					t.Fatal(err)
 				}

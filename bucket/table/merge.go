@@ -109,14 +109,16 @@ type Divergence struct {
 	Repeats map[uint64]Repeat
 	// OwnerLost leaves out the limits that TakenOver has refilled or emptied.
 	OwnerLost bool
-	// Into, unless nil, is the partition of this table that gets the corrections. It may lack open
-	// reservations of Before, because an earlier Diff has omitted them.
-	Into *int
 }
 
 // Diff returns by how much the usage of durable limits at now is higher in d.After than in d.Before.
 // It uses the table's limits and wall clock, and none of its groups.
 func (t *Table) Diff(d Divergence, now bucket.Instant, wall time.Time) ([]Correction, error) {
+	return t.diff(d, nil, now, wall)
+}
+
+// diff implements Diff and, unless into is nil, DiffInto.
+func (t *Table) diff(d Divergence, into *mergeTarget, now bucket.Instant, wall time.Time) ([]Correction, error) {
 	both, err := t.scratch(now, wall, d.Before, d.After)
 	if err != nil {
 		return nil, err
@@ -126,11 +128,16 @@ func (t *Table) Diff(d Divergence, now bucket.Instant, wall time.Time) ([]Correc
 	sums := make(usageSums)
 	sums.addSlots(both, after, now, 1)
 	sums.addSlots(both, before, now, -1)
-	sums.omitReservations(before.bookings(), after.bookings(), d.Repeats)
+	sums.omitReservations(before.bookings(), after.bookings(), d.Repeats, func(b *reservation) bool {
+		return b.isCheck || (into != nil && b.isAbandoned(now))
+	})
 	sums.omitEnded(before.bookings(), after.bookings(), func(number uint64, b *reservation) bool {
 		_, repeated := d.Repeats[number]
-		return repeated || (d.Into != nil && t.endsElsewhere(*d.Into, number, b, after.bookings(), now))
+		return repeated || (into != nil && into.endsElsewhere(number, b, after.bookings(), now))
 	}, now)
+	if into != nil {
+		err = into.replayAll(d, sums, before.bookings(), after.bookings(), now)
+	}
 	all := sums.corrections(d.OwnerLost)
 	var age time.Duration
 	if len(d.After) > 0 {
@@ -142,7 +149,7 @@ func (t *Table) Diff(d Divergence, now bucket.Instant, wall time.Time) ([]Correc
 	if numbers := mergedNumbers(before.bookings(), after.bookings(), d.Repeats, now); len(numbers) > 0 {
 		all = append(all, Correction{Numbers: numbers})
 	}
-	return all, nil
+	return all, err
 }
 
 // Amend applies corrections to a snapshot, and returns the result as SnapshotDurable would at now.
@@ -283,6 +290,10 @@ func (s usageSums) add(id bucket.ID, limits []bucket.Limit, costs []int64, sign 
 	}
 }
 
+func isMerged(l *bucket.Limit, ownerLost bool) bool {
+	return l.IsDurable() && (!ownerLost || l.OwnerLoss == bucket.LossReplica)
+}
+
 // corrections converts the sums into one Correction per group of limits.
 func (s usageSums) corrections(ownerLost bool) (all []Correction) {
 	index := make(map[*Group]int)
@@ -290,7 +301,7 @@ func (s usageSums) corrections(ownerLost bool) (all []Correction) {
 		g := sum.group
 		for i, cost := range sum.costs {
 			switch l := &g.limits[i]; {
-			case !l.IsDurable(), ownerLost && l.OwnerLoss != bucket.LossReplica:
+			case !isMerged(l, ownerLost):
 				cost = 0
 			case g.isRecord():
 				cost = sum.value * int64(btoi(cost > 0))

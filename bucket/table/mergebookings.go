@@ -15,15 +15,20 @@ func (s usageSums) addBooked(b *reservation, sign int64) {
 	}
 }
 
+// isAbandoned reports whether a reservation stays charged, and can no longer be settled.
+func (b *reservation) isAbandoned(now bucket.Instant) bool {
+	return !b.autoRefunds() && b.validUntil <= now
+}
+
 // omitReservations subtracts repeats, and open reservations, which the new owner charges in full when they
-// are replayed or settled.
-func (s usageSums) omitReservations(before, after *bookings, repeats map[uint64]Repeat) {
+// are replayed or settled. isFinal reports those that never will be.
+func (s usageSums) omitReservations(before, after *bookings, repeats map[uint64]Repeat, isFinal func(*reservation) bool) {
 	if after != nil {
 		for number, b := range after.open {
 			if after.includes(number) { // a merge has added its settlement
 				continue
 			}
-			if _, repeated := repeats[number]; repeated || !b.isCheck { // a check is never settled
+			if _, repeated := repeats[number]; repeated || !isFinal(b) {
 				s.addBooked(b, -1)
 				if !before.includes(number) {
 					s.addBooked(before.lookup(number), 1)
@@ -61,8 +66,8 @@ func (s usageSums) omitEnded(
 	}
 }
 
-// endsElsewhere reports whether a merge into a partition must not refund b, although after does not have it as open.
-func (t *Table) endsElsewhere(part int, number uint64, b *reservation, after *bookings, now bucket.Instant) bool {
+// endsElsewhere reports whether a merge must not refund b, although after does not have it as open.
+func (m *mergeTarget) endsElsewhere(number uint64, b *reservation, after *bookings, now bucket.Instant) bool {
 	// These stay charged when they end.
 	if b.isCheck || b.validUntil <= now {
 		return false
@@ -71,7 +76,7 @@ func (t *Table) endsElsewhere(part int, number uint64, b *reservation, after *bo
 	if !after.includes(number) && !slices.ContainsFunc(b.tries, after.includes) {
 		return true
 	}
-	p := &t.parts[part]
+	p := m.part
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	// The partition has never charged it, or has refunded it already.

@@ -75,6 +75,7 @@ type backupWriter struct {
 	batches    []byte
 	entries    []table.Entry
 	entryBytes int
+	hasCounts  bool // of the current partition, so its pages of only reservations are needed too
 }
 
 func (b *backupWriter) WriteSettings(s node.BackupSettings) error {
@@ -103,8 +104,9 @@ func (b *backupWriter) WriteSettings(s node.BackupSettings) error {
 }
 
 func (b *backupWriter) WritePage(p node.BackupPage) error {
+	b.hasCounts = p.Counts > 0 || (b.hasCounts && b.sum.Backup.Saved == p.Batch.Partition)
 	b.sum.Backup.Saved = p.Batch.Partition
-	if p.Counts > 0 {
+	if b.hasCounts {
 		b.batches = appendBatch(b.batches, &p.Batch)
 		b.sum.Backup.Counts += p.Counts
 		b.sum.Batches++

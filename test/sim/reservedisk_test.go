@@ -180,6 +180,16 @@ func TestReservationsThroughRandomRestarts(t *testing.T) {
 					open = append(open, l.reserveAll(true, 10*time.Minute))
 					life := time.Duration(1+r.IntN(10)) * time.Second
 					l.reserveAll(false, life)
+					if seed%2 == 1 { // then only disks have the reservations, and most of them are late
+						time.Sleep(time.Second)
+						l.kill()
+						l.begin("n1")
+						for _, i := range r.Perm(4) {
+							time.Sleep(time.Duration(r.IntN(10)) * time.Second)
+							l.start(fiveNodes[1+i])
+						}
+						time.Sleep(2 * time.Second)
+					}
 					time.Sleep(time.Duration(r.IntN(1000)) * ms)
 					settleSome()
 					lost := slices.Clone(fiveNodes[1:])
@@ -200,6 +210,7 @@ func TestReservationsThroughRandomRestarts(t *testing.T) {
 					}
 					time.Sleep(12 * time.Second)
 				}
+				l.wantUsed("n2", "llm", int64(300+rounds+99*len(open)))
 				for _, settle := range open {
 					settle("n2", 1)
 				}
@@ -209,48 +220,37 @@ func TestReservationsThroughRandomRestarts(t *testing.T) {
 	}
 }
 
-// backupBatches is a backup that keeps only the usage.
-type backupBatches []node.Batch
-
-func (*backupBatches) WriteSettings(node.BackupSettings) error { return nil }
-func (*backupBatches) Finish() error                           { return nil }
-
-func (b *backupBatches) WritePage(p node.BackupPage) error {
-	if p.Counts > 0 {
-		*b = append(*b, p.Batch)
-	}
-	return nil
-}
-
-// TestBackupEndsReservationsOfOlderDisks: the disks have reservations as open whose settlements are in the backup.
-func TestBackupEndsReservationsOfOlderDisks(t *testing.T) {
+// TestLateDisksBringTheirReservations: no node replays them after all have crashed. They count whether or not they
+// are settled, and only once.
+func TestLateDisksBringTheirReservations(t *testing.T) {
+	machine.Heavy(t)
 	machine.SkipRace(t)
-	for _, names := range [][]string{fiveNodes[:1], fiveNodes[:3]} {
-		synctest.Test(t, func(t *testing.T) {
-			l := newQuotasAt(t, 1, names, func(*node.Config) {})
-			settle := l.reserveAll(false, 5*time.Second)
-			time.Sleep(2 * time.Second)
-			older := make(map[string][]node.Batch)
-			for name, disk := range l.disks {
-				_ = disk.Batches(func(b node.Batch) error {
-					older[name] = append(older[name], b)
-					return nil
-				})
-			}
-			settle("n1", 150)
-			time.Sleep(2 * time.Second)
-			var backup backupBatches
-			if err := l.get("n1").Backup(t.Context(), &backup); err != nil {
-				t.Fatal(err)
-			}
+	for name, late := range map[string]time.Duration{"valid": 0, "expired": 15 * time.Minute} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				names := fiveNodes[:3]
+				l := newQuotasAt(t, 1, names, func(c *node.Config) { c.Heal = quotaHeal })
+				l.reserveAll(true, time.Minute) // never settled
+				early := l.reserveAll(true, time.Minute)
+				slow := l.reserveAll(true, time.Minute)
+				last := l.reserveAll(true, time.Hour)
+				time.Sleep(2 * time.Second)
 
-			l.kill()
-			for name, disk := range l.disks {
-				disk.batches = append(older[name], backup...)
-			}
-			l.begin(names...)
-			time.Sleep(5 * time.Second)
-			l.wantUsed("n1", "llm", 150)
+				l.kill()
+				l.begin("n1")
+				time.Sleep(30 * time.Second)
+				early("n1", 1)
+				time.Sleep(3 * time.Minute)
+				slow("n1", 2)
+				time.Sleep(late)
+				for _, name := range names[1:] {
+					l.start(name)
+					time.Sleep(5 * time.Second)
+				}
+				l.wantUsed("n1", "llm", 203)
+				last("n1", 4)
+				l.wantUsed("n1", "llm", 107)
+			})
 		})
 	}
 }

@@ -40,7 +40,8 @@ type Settings struct {
 
 // A Page has some keys of a partition.
 type Page struct {
-	// Batch has the durable buckets of Counts keys, including bans.
+	// Batch has the durable buckets of Counts keys, including bans. The last pages of a partition have its
+	// reservations and request IDs, which Counts omits.
 	Batch  table.Batch
 	Counts int
 	// Entries are overrides, API keys and their names.

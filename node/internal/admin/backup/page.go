@@ -61,10 +61,9 @@ func (r *Reader) servePage(_ transport.Hello, q pageRequest) (reply pageReply, e
 	case !r.cl.MayDecide(q.Partition, r.cl.Now()) || r.cl.InMinority():
 		return reply, errors.New("it has no owner with a quorum")
 	}
-	// The open reservations of an older disk would be refunded from the backup's usage. Older versions have none there.
-	endsReservations := r.cl.Finalized(cluster.Version4)
+	withReservations := r.cl.Finalized(cluster.Version4) // release 0.5 discards such a batch
 	err = r.cfg.ReadComplete(q.Partition, func() (err error) {
-		reply, err = readPage(r.cfg.Owned, q, endsReservations, r.cl.Now, pageBytes)
+		reply, err = readPage(r.cfg.Owned, q, withReservations, r.cl.Now, pageBytes)
 		reply.Blob = append(r.cfg.Label(q.Partition), reply.Blob...)
 		return err
 	})
@@ -72,12 +71,12 @@ func (r *Reader) servePage(_ transport.Hello, q pageRequest) (reply pageReply, e
 }
 
 // readPage reads at least one key, if there is any, and about maxBytes each of buckets and entries.
-// It omits reservations, so they count as spent: most end long before a restore, and are not settled again.
+// Reservations and request IDs follow the keys, and replace those of older disks.
 func readPage(
-	t *table.Table, q pageRequest, endsReservations bool, now func() bucket.Instant, maxBytes int,
+	t *table.Table, q pageRequest, withReservations bool, now func() bucket.Instant, maxBytes int,
 ) (reply pageReply, err error) {
 	ids := slices.DeleteFunc(t.IDs(q.Partition, nil), func(id bucket.ID) bool {
-		return table.IsBooking(id) || compareIDs(id, q.From) < 0
+		return (table.IsBooking(id) && !withReservations) || compareIDs(id, q.From) < 0
 	})
 	slices.SortFunc(ids, compareIDs)
 	end := 0
@@ -92,14 +91,18 @@ func readPage(
 			size += entryBytes + len(e.Text)
 		}
 	}
+	isFirst := withReservations && q.From == bucket.ID{}
 	export := func(ids []bucket.ID, maxBytes int) (taken int) {
 		reply.Wall = time.Now()
-		reply.Blob, taken, reply.Counts = t.ExportJournal(q.Partition, ids, endsReservations, now(), nil, maxBytes)
+		reply.Blob, taken, reply.Counts = t.ExportJournal(q.Partition, ids, isFirst, now(), nil, maxBytes)
 		return taken
 	}
 	taken := export(ids[:end], maxBytes)
 	if taken < end { // the count includes the key that did not fit
 		export(ids[:taken], math.MaxInt)
+	}
+	if taken > 0 && table.IsBooking(ids[taken-1]) { // the count includes reservations
+		_, _, reply.Counts = t.ExportDurable(q.Partition, ids[:taken], now(), nil, math.MaxInt)
 	}
 	if taken < len(ids) {
 		reply.Next = &ids[taken]

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/booking"
 	"github.com/drossel-dev/drossel/bucket/table"
 )
 
@@ -29,7 +30,9 @@ func TestPagesHaveEachKeyOnce(t *testing.T) {
 		for i := range int64(200) {
 			id := newID()
 			used[id] = i + 1
-			must(source.Debit(0, id, g, now(), used[id]))
+			r := booking.Request{Verb: booking.Ask, State: booking.Begun, Number: id.Lo, Life: time.Hour, Valid: time.Hour}
+			_, err := source.Book(0, id, g, now(), &r, used[id])
+			must(err)
 		}
 		for range entries {
 			_, err := source.SetEntry(0, table.Entry{ID: newID(), Number: 2, Text: "\xff"}, true, now())
@@ -52,6 +55,9 @@ func TestPagesHaveEachKeyOnce(t *testing.T) {
 					maxBytes, gotCounts, gotEntries, len(used), entries)
 			}
 			for id, tokens := range used {
+				if !restored.IsBooked(0, id.Lo, now()) {
+					t.Fatalf("pages of %d bytes: a reservation is missing", maxBytes)
+				}
 				if d, _, err := restored.Peek(0, id, g, now(), 0); err != nil || d.Remaining != 1000-tokens {
 					t.Fatalf("pages of %d bytes: a key that used %d has %d left, %v", maxBytes, tokens, d.Remaining, err)
 				}

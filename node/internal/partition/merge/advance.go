@@ -206,12 +206,29 @@ func (f *fork) keepWaitingAs(other *fork) (marks []ownership.Settlement) {
 }
 
 // diff returns the difference between s and before, without the operations that were repeated since
-// fork f.
+// fork f. It replays the begun reservations of s.
 func (r *round) diff(f *fork, before []table.Batch, s state) []table.Correction {
-	d := table.Divergence{Before: before, After: s.batches, Repeats: r.repeatsSince(f), OwnerLost: !f.Founding, Into: &r.part}
-	corrections, err := r.table.Diff(d, r.now, time.Now())
+	d := table.Divergence{Before: before, After: s.batches, Repeats: r.repeatsSince(f), OwnerLost: !f.Founding}
+	corrections, replayed, err := r.table.DiffInto(r.part, d, r.resetSince(f), r.now, time.Now())
 	r.err = errors.Join(r.err, err)
+	last := r.forks[len(r.forks)-1]
+	for number, repeat := range replayed {
+		last.notes = append(last.notes, note{kind: noteRepeat, number: number, Repeat: repeat})
+	}
 	return corrections
+}
+
+// resetSince returns a function that reports whether any limit of a key was reset since fork f.
+func (r *round) resetSince(f *fork) func(bucket.ID) bool {
+	ids := make(map[bucket.ID]bool)
+	for _, since := range r.forks[slices.Index(r.forks, f):] {
+		for _, n := range since.notes {
+			if n.kind == noteReset || n.kind == noteResetLimit {
+				ids[n.ID] = true
+			}
+		}
+	}
+	return func(id bucket.ID) bool { return ids[id] }
 }
 
 // repeatsSince returns the numbered operations that were applied since fork f.

@@ -127,9 +127,16 @@ func (m *Merger) Leave(part int) { m.parts[part].gate.RUnlock() }
 
 func hasDurable(g *table.Group) bool { return slices.ContainsFunc(g.Limits(), bucket.Limit.IsDurable) }
 
+// SettlesUnknown reports whether r settles a reservation that only a former owner may have. A late merge would
+// count that as abandoned. Call it before r is applied.
+func (m *Merger) SettlesUnknown(part int, r *booking.Request, now bucket.Instant) bool {
+	isCharge := r.Valid <= booking.IDWindow // it never had a reservation, and would fill the notes
+	return r.Verb == booking.Settle && !isCharge && r.Paid == nil && !m.cfg.Owned.IsBooked(part, r.Number, now)
+}
+
 // NoteRepeat records a numbered operation that this node has applied, so that a merge does not count it
-// again. Call it between Enter and Leave.
-func (m *Merger) NoteRepeat(part int, g *table.Group, c *transport.Check) {
+// again. wasUnknown is the result of SettlesUnknown. Call it between Enter and Leave.
+func (m *Merger) NoteRepeat(part int, g *table.Group, c *transport.Check, wasUnknown bool) {
 	if !hasDurable(g) || c.Booking != nil && c.Booking.InFlight {
 		return
 	}
@@ -155,7 +162,7 @@ func (m *Merger) NoteRepeat(part int, g *table.Group, c *transport.Check) {
 	}
 	m.cfg.Lock.Lock()
 	defer m.cfg.Lock.Unlock()
-	if replayed || time.Since(m.cfg.Owned.Ledgers[part].Log.latest()) <= repeatsTime {
+	if replayed || wasUnknown || time.Since(m.cfg.Owned.Ledgers[part].Log.latest()) <= repeatsTime {
 		m.note(part, n)
 	}
 }

@@ -1,0 +1,99 @@
+package table
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/booking"
+)
+
+// A Diff omits open reservations, because the node that made one replays it to the new owner. That node may have
+// restarted, and a begun request stays charged even if it is never settled. So a merge replays these too.
+
+// DiffInto is Diff for corrections that a partition of this table will get. It also books there the begun reservations
+// that are new in d.After, unless isReset reports their key. Later calls must have those in d.Repeats.
+func (t *Table) DiffInto(
+	part int, d Divergence, isReset func(bucket.ID) bool, now bucket.Instant, wall time.Time,
+) (all []Correction, replayed map[uint64]Repeat, err error) {
+	into := &mergeTarget{table: t, part: &t.parts[part], isReset: isReset, replayed: make(map[uint64]Repeat)}
+	all, err = t.diff(d, into, now, wall)
+	return all, into.replayed, err
+}
+
+// A mergeTarget is the partition of a DiffInto.
+type mergeTarget struct {
+	table    *Table
+	part     *partition
+	isReset  func(bucket.ID) bool
+	replayed map[uint64]Repeat
+}
+
+// replayAll books the reservations that have begun or grown between two snapshots. Either may be nil.
+func (m *mergeTarget) replayAll(d Divergence, sums usageSums, before, after *bookings, now bucket.Instant) (failed error) {
+	if after == nil {
+		return nil
+	}
+	m.part.lockWith(unbounded)
+	defer m.part.unlock()
+	bs := m.table.ensureBookings(m.part)
+	for number, b := range after.open {
+		_, isRepeated := d.Repeats[number]
+		switch {
+		case b.isCheck, b.isAbandoned(now): // the corrections have its usage
+		case b.autoRefunds(): // it is charged when it begins
+		case sums[b.id] == nil, m.isReset(b.id): // it would bring back usage that is gone
+		case before.lookup(number).covers(b): // the partition has had it
+		case bs.includes(number), before.includes(number), after.includes(number): // it is settled
+		case bs.lookup(number) == nil && (isRepeated || slices.ContainsFunc(b.tries, bs.includes)): // it has ended here
+		default:
+			failed = cmp.Or(m.replay(number, b, sums[b.id].group, d.OwnerLost, now), failed)
+			if after.includes(paidMark(number)) { // or a repeated transfer would return its leased tokens
+				bs.remember(paidMark(number), b.validUntil)
+			}
+		}
+	}
+	return failed
+}
+
+// covers reports whether b has the state and the amounts of other. b may be nil.
+func (b *reservation) covers(other *reservation) bool {
+	if b == nil || b.state < other.state {
+		return false
+	}
+	more, _, _, _ := b.diff(other.group, other.cost, other.perLimit)
+	return more == 0
+}
+
+// replay raises the partition's reservation to b, in those limits of g that are merged. Its lock is held.
+func (m *mergeTarget) replay(number uint64, b *reservation, g *Group, ownerLost bool, now bucket.Instant) error {
+	costs := b.costsIn(g)
+	for i := range costs {
+		if !isMerged(&g.limits[i], ownerLost) {
+			costs[i] = 0
+		}
+	}
+	bs := m.part.bookings()
+	own := bs.lookup(number)
+	more, moreEach := slices.Max(costs), costs
+	if own != nil {
+		more, moreEach, _, _ = own.diff(g, more, costs)
+	}
+	m.table.endReserve(m.part, now)
+	if err := m.table.debit(m.part, b.id, g, now, more, moreEach); err != nil {
+		return err
+	}
+	if own == nil {
+		own = &reservation{id: b.id, taken: b.taken, tries: slices.Clone(b.tries)}
+		bs.add(number, own)
+	}
+	own.bookAtLeast(g, slices.Max(costs), costs)
+	own.state = booking.Begun
+	own.expires = max(own.expires, b.expires)
+	own.validUntil = max(own.validUntil, b.validUntil)
+	bs.schedule(own)
+	bs.markChanged(number)
+	m.replayed[number] = Repeat{ID: b.id, Limits: g.limits, Costs: own.costsIn(g)}
+	return nil
+}
