@@ -143,3 +143,16 @@ func TestDiffDoesNotDependOnItsPath(t *testing.T) {
 		})
 	}
 }
+
+func TestDiffNamesRepeatsThatWereMergedBefore(t *testing.T) {
+	wall := time.Unix(1000, 0)
+	former := newJournaled(t)
+	former.book(booking.Ask, booking.Held, 1, 300)
+	if err := former.Correct(0, Correction{Numbers: []MergedNumber{{2, time.Hour}}}, 0); err != nil {
+		t.Fatal(err)
+	}
+	all, err := former.Diff(Divergence{After: former.SnapshotDurable(0, 0, wall), Repeats: map[uint64]Repeat{2: {}}}, 0, wall)
+	if err != nil || len(all) != 1 || len(all[0].Numbers) != 1 || all[0].Numbers[0].Number != 2 {
+		t.Errorf("%+v, %v; want the number 2", all, err)
+	}
+}

@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -44,8 +45,13 @@ func mergedNumbers(before, after *bookings, repeats map[uint64]Repeat, now bucke
 			all = append(all, MergedNumber{number, left})
 		}
 	}
+	// Callers look for repeats by number, so an earlier merge's mark must not hide one.
+	unmarked := make(map[uint64]uint64, len(repeats))
+	for number := range repeats {
+		unmarked[mergedMark(number)] = number
+	}
 	for number, until := range after.done {
-		add(number, time.Duration(int32(until-secondOf(now)))*time.Second)
+		add(cmp.Or(unmarked[number], number), time.Duration(int32(until-secondOf(now)))*time.Second)
 	}
 	for number, b := range after.open {
 		if _, repeated := repeats[number]; b.isCheck && !repeated && before.lookup(number) == nil {

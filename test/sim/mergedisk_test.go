@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
@@ -75,5 +77,29 @@ func TestMergeAfterHandoff(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// TestMachinesReturnOneByOne: after a power loss, partitions change their owners while they wait for disks.
+func TestMachinesReturnOneByOne(t *testing.T) {
+	machine.Heavy(t)
+	machine.SkipRace(t)
+	for seed := range uint64(max(*manyLives, 5)) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newQuotasAt(t, 1, fiveNodes, func(c *node.Config) { c.Heal = quotaHeal })
+				r := rand.New(rand.NewPCG(seed, 0))
+				l.kill()
+				l.begin("n1")
+				for _, i := range r.Perm(4) {
+					time.Sleep(time.Duration(r.IntN(10)) * time.Second)
+					t.Log(time.Now().Format("04:05.00"), fiveNodes[1+i], "starts")
+					l.start(fiveNodes[1+i])
+				}
+				time.Sleep(5 * time.Second)
+				l.wantUsed("n1", "open", 100)
+				l.wantUsed("n1", "closed", 100)
+			})
+		})
 	}
 }

@@ -249,14 +249,32 @@ func (r *round) rebase(f *fork, s state) {
 		next = cmp.Or(next, f)
 		next.takeWaitsOf(anchor)
 	}
-	r.replace(f, s)
-	if anchor != nil && !slices.Contains(r.forks, next) {
-		next = f
-	}
-	if anchor != nil {
-		r.setAnchor(next)
+	if anchor == nil {
+		r.replace(f, s)
+	} else {
+		r.replaceAnchored(f, s, anchor, next)
 	}
 	r.adopt(former)
+}
+
+// replaceAnchored is replace for a fork at or after the anchor. next becomes the anchor, unless replace drops it.
+func (r *round) replaceAnchored(f *fork, s state, anchor, next *fork) {
+	completeAt := anchor.Known.AsOf
+	r.replace(f, s)
+	switch {
+	case slices.Contains(r.forks, next):
+		anchor = next
+	case anchor != f && slices.Contains(r.forks, anchor): // the former forks are back
+	default:
+		anchor = f
+	}
+	// With its own date, a provisional base would hide the complete states on all disks.
+	if anchor == f && s.provisional != 0 {
+		f.Known.AsOf = completeAt
+		f.FromDisk = true
+	}
+	anchor.takeWaitsOf(next)
+	r.setAnchor(anchor)
 }
 
 // takeWaitsOf moves the wait for disks from one anchor to the next.
