@@ -105,6 +105,17 @@ func (t *Table) IsBooked(part int, number uint64, now bucket.Instant) bool {
 	return bs != nil && bs.knows(number, now)
 }
 
+// OpenCosts returns what a reservation has booked of each limit of g, or nil if it is not open.
+func (t *Table) OpenCosts(part int, number uint64, g *Group) []int64 {
+	p := &t.parts[part]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if b := p.bookings().lookup(number); b != nil {
+		return b.costsIn(g)
+	}
+	return nil
+}
+
 // reserve handles booking.Ask: it raises the reservation to at least cost, in all limits or in
 // none.
 func (bs *bookings) reserve(

@@ -38,15 +38,21 @@ func (m *mergeTarget) replayAll(d Divergence, sums usageSums, before, after *boo
 	m.part.lockWith(unbounded)
 	defer m.part.unlock()
 	bs := m.table.ensureBookings(m.part)
+	isDropped := func(try uint64) bool {
+		_, isNoted := d.Repeats[try]
+		return try != 0 && (isNoted || bs.includes(try))
+	}
 	for number, b := range after.open {
-		_, isRepeated := d.Repeats[number]
+		b = b.withoutAttempts(isDropped)
+		wasCharged := slices.ContainsFunc(d.Repeats[number].Costs, func(cost int64) bool { return cost > 0 })
 		switch {
+		case len(b.tries) == 0: // another key has denied it
 		case b.isCheck, b.isAbandoned(now): // the corrections have its usage
 		case b.autoRefunds(): // it is charged when it begins
 		case sums[b.id] == nil, m.isReset(b.id): // it would bring back usage that is gone
 		case before.lookup(number).covers(b): // the partition has had it
 		case bs.includes(number), before.includes(number), after.includes(number): // it is settled
-		case bs.lookup(number) == nil && (isRepeated || slices.ContainsFunc(b.tries, bs.includes)): // it has ended here
+		case bs.lookup(number) == nil && wasCharged: // its settlement has been evicted
 		default:
 			failed = cmp.Or(m.replay(number, b, sums[b.id].group, d.OwnerLost, now), failed)
 			if after.includes(paidMark(number)) { // or a repeated transfer would return its leased tokens
@@ -55,6 +61,18 @@ func (m *mergeTarget) replayAll(d Divergence, sums usageSums, before, after *boo
 		}
 	}
 	return failed
+}
+
+// withoutAttempts returns a copy of b as it is after some attempts are dropped.
+func (b *reservation) withoutAttempts(isDropped func(try uint64) bool) *reservation {
+	rest := *b
+	rest.tries = slices.DeleteFunc(slices.Clone(b.tries), isDropped)
+	if n := len(b.raises); n > 0 && isDropped(b.raises[n-1].try) {
+		before := &b.raises[n-1].before
+		rest.cost, rest.perLimit = before.costIn(b.group)
+		rest.state = before.state
+	}
+	return &rest
 }
 
 // covers reports whether b has the state and the amounts of other. b may be nil.
@@ -85,13 +103,14 @@ func (m *mergeTarget) replay(number uint64, b *reservation, g *Group, ownerLost 
 		return err
 	}
 	if own == nil {
-		own = &reservation{id: b.id, taken: b.taken, tries: slices.Clone(b.tries)}
+		own = &reservation{id: b.id, taken: b.taken}
 		bs.add(number, own)
 	}
 	own.bookAtLeast(g, slices.Max(costs), costs)
-	own.state = booking.Begun
-	own.expires = max(own.expires, b.expires)
-	own.validUntil = max(own.validUntil, b.validUntil)
+	r := booking.Request{State: booking.Begun, Life: time.Duration(b.expires - now), Valid: time.Duration(b.validUntil - now)}
+	for _, r.Try = range b.tries {
+		own.extend(&r, now)
+	}
 	bs.schedule(own)
 	bs.markChanged(number)
 	m.replayed[number] = Repeat{ID: b.id, Limits: g.limits, Costs: own.costsIn(g)}

@@ -79,6 +79,7 @@ stage_random() {
 	tests -timeout 60m -v -run TestFleetHasOneDecider ./node/ownership -ownership.runs 300 | tail -n 4
 	tests -timeout 60m -run TestSettingsHistories ./test/sim -fleets 200
 	tests -timeout 60m -run TestLife ./test/sim -fleets 1
+	tests -timeout 60m -run 'ThroughRandomRestarts|ReturnOneByOne' ./test/sim -lives 100
 	tests -timeout 60m -v -run 'TestChurnLeaksNothing' ./test/sim -comings 1000 | grep -v '^=== '
 }
 

@@ -140,31 +140,47 @@ func (m *Merger) NoteRepeat(part int, g *table.Group, c *transport.Check, wasUnk
 	if !hasDurable(g) || c.Booking != nil && c.Booking.InFlight {
 		return
 	}
-	// Another attempt keeps the charge. A note of no costs would make the merge add it again.
-	if r := c.Booking; r != nil && r.Verb == booking.Drop && m.cfg.Owned.IsBooked(part, r.Number, m.cfg.Now()) {
-		return
-	}
-	n := note{kind: noteRepeat, number: c.Once, Repeat: table.Repeat{ID: c.ID, Limits: g.Limits()}}
-	sign, replayed := int64(-1), false
-	if r := c.Booking; r != nil {
-		n.number = r.Number
-		sign = 1
-		replayed = r.Granted
-		if r.Verb == booking.Drop {
-			sign = 0
-		}
-	}
-	for i := range n.Limits {
-		n.Costs = append(n.Costs, sign*c.Cost)
-		if i < len(c.Costs) {
-			n.Costs[i] = sign * c.Costs[i]
-		}
-	}
+	notes := m.notesOf(part, g, c)
+	isReplay := c.Booking != nil && c.Booking.Granted
 	m.cfg.Lock.Lock()
 	defer m.cfg.Lock.Unlock()
-	if replayed || wasUnknown || time.Since(m.cfg.Owned.Ledgers[part].Log.latest()) <= repeatsTime {
-		m.note(part, n)
+	if isReplay || wasUnknown || time.Since(m.cfg.Owned.Ledgers[part].Log.latest()) <= repeatsTime {
+		for _, n := range notes {
+			m.note(part, n)
+		}
 	}
+}
+
+// notesOf returns the notes for a numbered operation that has been applied.
+func (m *Merger) notesOf(part int, g *table.Group, c *transport.Check) (notes []note) {
+	repeat := func(number uint64, costs []int64) note {
+		return note{kind: noteRepeat, number: number, Repeat: table.Repeat{ID: c.ID, Limits: g.Limits(), Costs: costs}}
+	}
+	r := c.Booking
+	if r == nil {
+		return []note{repeat(c.Once, costsOf(g, c, -1))}
+	}
+	if r.Verb == booking.Drop && r.Try != 0 { // or the merge would replay that attempt
+		notes = append(notes, repeat(r.Try, costsOf(g, c, 0)))
+	}
+	switch booked := m.cfg.Owned.OpenCosts(part, r.Number, g); {
+	case booked != nil: // c may lack an extension that another node has made
+		return append(notes, repeat(r.Number, booked))
+	case r.Verb != booking.Drop:
+		return append(notes, repeat(r.Number, costsOf(g, c, 1)))
+	case m.cfg.Owned.IsBooked(part, r.Number, m.cfg.Now()): // a note of no costs would make the merge add it again
+		return notes
+	}
+	return append(notes, repeat(r.Number, costsOf(g, c, 0)))
+}
+
+// costsOf returns the cost of c for each limit of g, times sign.
+func costsOf(g *table.Group, c *transport.Check, sign int64) []int64 {
+	costs := slices.Repeat([]int64{sign * c.Cost}, len(g.Limits()))
+	for i := range min(len(costs), len(c.Costs)) {
+		costs[i] = sign * c.Costs[i]
+	}
+	return costs
 }
 
 // NoteRefund must be called before this node applies a refund, between Enter and Leave. If the refund
