@@ -73,3 +73,17 @@ func TestProvisionalStateHidesNoDisk(t *testing.T) {
 		})
 	}
 }
+
+// The disk has a wait from an earlier outage, in which the same process of b has answered.
+func TestRestoredAnchorAsksAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, _ := newOwner(t)
+		m.cfg.ReadDisk = func(int) ([]table.Batch, error) { return nil, nil }
+		anchor := &fork{Began: time.Now(), Anchor: true, Asked: map[string]int64{"b": 7}, Waiting: map[string]bool{"c": true}}
+		h := history{label: label{provisional: 1}, forks: []*fork{anchor}}
+		m.Recovered(0, DiskState{history: h}, []string{"a"}, []string{"b", "c"})
+		if pending := m.ReadDisks(0, map[string]int64{"a": 6, "b": 7}); len(pending) != 1 || pending[0] != "b" {
+			t.Errorf("the disks of %v are pending, want that of b", pending)
+		}
+	})
+}

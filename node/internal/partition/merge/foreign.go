@@ -83,7 +83,9 @@ func (r *round) ownUsage(s state, f *fork) []table.Batch {
 	var refunds []table.Correction
 	for _, other := range s.forks {
 		if other.isForeign() && !other.Origins.meets(f.Origins) {
-			some, err := r.table.Diff(table.Divergence{Before: other.base}, r.now, time.Now())
+			// Its replayed reservations stay, because the merge of s subtracts them.
+			d := table.Divergence{Before: other.base, Repeats: r.repeatsSince(r.forks[0])}
+			some, err := r.table.Diff(d, r.now, time.Now())
 			r.err = errors.Join(r.err, err)
 			refunds = append(refunds, some...)
 		}

@@ -103,6 +103,9 @@ func (m *Merger) Recovered(part int, found DiskState, read, missing []string) {
 	}
 	f.Anchor = false
 	f.recovered = true
+	for _, reader := range h.readers() {
+		reader.Asked = nil // the processes that answered in an earlier outage may have written more since
+	}
 	for _, restored := range h.forks {
 		for _, node := range restored.Marked { // marks are not on disk
 			m.applyMarks(part, []ownership.Settlement{restored.mark(node)})
