@@ -80,6 +80,10 @@ func (r *round) answer(i int, answers []answer) {
 			f.FromDisk && v.AsOf.Before(f.Floor) {
 			continue
 		}
+		// Terms restart when the cluster is founded anew. A state from before that would undo all usage since.
+		if v.AsOf.Before(f.Floor) && v.AsOf.Before(f.Known.AsOf.Add(-diskLag)) {
+			continue
+		}
 		h, err := (&Log{data: a.Log}).history()
 		r.err, complete = errors.Join(r.err, err), isPredecessor
 		r.rebase(f, state{version: v, batches: WithWallTimes(a.Memory, a.received), bills: a.Bills, history: h})
