@@ -171,6 +171,11 @@ func (r *round) replace(f *fork, s state) {
 	// The former bases may be what the forks of s still wait for.
 	for _, adopted := range slices.Backward(s.forks) {
 		for j, had := range slices.Backward(former) {
+			// A base after the anchor is provisional. It would undo what a recovery has found on further disks.
+			isProvisional := history{forks: former[:j]}.anchor() != nil
+			if isProvisional && adopted.Known.isZero() && !had.is(adopted) {
+				continue
+			}
 			if had.hasNewerBaseThan(adopted) {
 				isLater := func(f *fork) bool { return f.Began.After(adopted.Began) && !f.isForeign() }
 				forks := slices.DeleteFunc(slices.Clone(former[:j]), isLater)

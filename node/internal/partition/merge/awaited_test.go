@@ -65,7 +65,11 @@ func TestProvisionalStateHidesNoDisk(t *testing.T) {
 				r.forks = r.forks[1:]
 			}
 
-			r.rebase(f, state{version: last(3, ago(1)), history: waiting(&fork{Claim: claim(3), Began: ago(3)})})
+			other := &fork{Claim: claim(3), Began: ago(3), Known: last(1, ago(3))}
+			other.Known.Seq = 1
+			other.Known.Claim.Owner = "a"
+			f.Known.Claim.Owner = "a"
+			r.rebase(f, state{version: last(3, ago(1)), history: waiting(other)})
 			r.takeState(CombineDisks(map[string][]table.Batch{"late": disk}))
 			if d, _, err := m.cfg.Owned.Peek(0, key, g, now, 0); err != nil || r.err != nil || d.Remaining != 900 {
 				t.Errorf("anchored at %s: %d remain, want 900; %v, %v", ownAnchor, d.Remaining, err, r.err)
