@@ -12,8 +12,8 @@ import (
 // A Diff omits open reservations, because the node that made one replays it to the new owner. That node may have
 // restarted, and a begun request stays charged even if it is never settled. So a merge replays these too.
 
-// DiffInto is Diff for corrections that a partition of this table will get. It also books there the begun reservations
-// that are new in d.After, unless isReset reports their key. Later calls must have those in d.Repeats.
+// DiffInto is like Diff, but also changes the partition that will get the corrections: it replays the begun
+// reservations that are new in d.After, except for keys that were reset. Add replayed to d.Repeats in later calls.
 func (t *Table) DiffInto(
 	part int, d Divergence, isReset func(bucket.ID) bool, now bucket.Instant, wall time.Time,
 ) (all []Correction, replayed map[uint64]Repeat, err error) {
@@ -50,7 +50,7 @@ func (m *mergeTarget) replayAll(d Divergence, sums usageSums, before, after *boo
 		case b.isCheck, b.isAbandoned(now): // the corrections have its usage
 		case b.autoRefunds(): // it is charged when it begins
 		case sums[b.id] == nil, m.isReset(b.id): // it would bring back usage that is gone
-		case before.lookup(number).covers(b): // the partition has had it
+		case before.lookup(number).covers(b): // it is unchanged
 		case bs.includes(number), before.includes(number), after.includes(number): // it is settled
 		case bs.lookup(number) == nil && wasCharged: // its settlement has been evicted
 		default:

@@ -75,7 +75,7 @@ type backupWriter struct {
 	batches    []byte
 	entries    []table.Entry
 	entryBytes int
-	hasCounts  bool // of the current partition, so its pages of only reservations are needed too
+	hasCounts  bool // the current partition has counts, so its reservations are saved too
 }
 
 func (b *backupWriter) WriteSettings(s node.BackupSettings) error {

@@ -264,7 +264,7 @@ func (r *round) replaceAnchored(f *fork, s state, anchor, next *fork) {
 	switch {
 	case slices.Contains(r.forks, next):
 		anchor = next
-	case anchor != f && slices.Contains(r.forks, anchor): // the former forks are back
+	case anchor != f && slices.Contains(r.forks, anchor): // replace has restored the former anchor
 	default:
 		anchor = f
 	}

@@ -164,7 +164,7 @@ func (m *Merger) notesOf(part int, g *table.Group, c *transport.Check) (notes []
 		notes = append(notes, repeat(r.Try, costsOf(g, c, 0)))
 	}
 	switch booked := m.cfg.Owned.OpenCosts(part, r.Number, g); {
-	case booked != nil: // c may lack an extension that another node has made
+	case booked != nil: // unlike c, this includes the extensions from other nodes
 		return append(notes, repeat(r.Number, booked))
 	case r.Verb != booking.Drop:
 		return append(notes, repeat(r.Number, costsOf(g, c, 1)))
