@@ -128,7 +128,7 @@ func TestDiffDoesNotDependOnItsPath(t *testing.T) {
 			repeats := make(map[uint64]Repeat)
 			for i, after := range path[1:] {
 				d := Divergence{Before: path[i], After: after, Repeats: repeats}
-				corrections, replayed, err := heir.DiffInto(0, d, func(bucket.ID) bool { return false }, 0, wall)
+				corrections, replayed, err := heir.DiffInto(0, d, nil, 0, wall)
 				maps.Copy(repeats, replayed)
 				if err != nil {
 					t.Fatal(err)

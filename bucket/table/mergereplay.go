@@ -13,11 +13,12 @@ import (
 // restarted, and a begun request stays charged even if it is never settled. So a merge replays these too.
 
 // DiffInto is like Diff, but also changes the partition that will get the corrections: it replays the begun
-// reservations that are new in d.After, except for keys that were reset. Add replayed to d.Repeats in later calls.
+// reservations that are new in d.After. resets has the tags of the limits that were reset, which are left out.
+// Add replayed to d.Repeats in later calls.
 func (t *Table) DiffInto(
-	part int, d Divergence, isReset func(bucket.ID) bool, now bucket.Instant, wall time.Time,
+	part int, d Divergence, resets map[bucket.ID][]uint64, now bucket.Instant, wall time.Time,
 ) (all []Correction, replayed map[uint64]Repeat, err error) {
-	into := &mergeTarget{table: t, part: &t.parts[part], isReset: isReset, replayed: make(map[uint64]Repeat)}
+	into := &mergeTarget{table: t, part: &t.parts[part], resets: resets, replayed: make(map[uint64]Repeat)}
 	all, err = t.diff(d, into, now, wall)
 	return all, into.replayed, err
 }
@@ -26,7 +27,7 @@ func (t *Table) DiffInto(
 type mergeTarget struct {
 	table    *Table
 	part     *partition
-	isReset  func(bucket.ID) bool
+	resets   map[bucket.ID][]uint64
 	replayed map[uint64]Repeat
 }
 
@@ -49,7 +50,7 @@ func (m *mergeTarget) replayAll(d Divergence, sums usageSums, before, after *boo
 		case len(b.tries) == 0: // another key has denied it
 		case b.isCheck, b.isAbandoned(now): // the corrections have its usage
 		case b.autoRefunds(): // it is charged when it begins
-		case sums[b.id] == nil, m.isReset(b.id): // it would bring back usage that is gone
+		case sums[b.id] == nil, slices.Contains(m.resets[b.id], bucket.AllLimits): // it would bring back usage that is gone
 		case before.lookup(number).covers(b): // it is unchanged
 		case bs.includes(number), before.includes(number), after.includes(number): // it is settled
 		case bs.lookup(number) == nil && wasCharged: // its settlement has been evicted
@@ -88,7 +89,7 @@ func (b *reservation) covers(other *reservation) bool {
 func (m *mergeTarget) replay(number uint64, b *reservation, g *Group, ownerLost bool, now bucket.Instant) error {
 	costs := b.costsIn(g)
 	for i := range costs {
-		if !isMerged(&g.limits[i], ownerLost) {
+		if l := &g.limits[i]; !isMerged(l, ownerLost) || slices.Contains(m.resets[b.id], l.Tag) {
 			costs[i] = 0
 		}
 	}

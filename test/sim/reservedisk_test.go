@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -253,4 +254,43 @@ func TestLateDisksBringTheirReservations(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestLateDisksAfterResetOfOneLimit: their reservations still count for the other limits of the key.
+func TestLateDisksAfterResetOfOneLimit(t *testing.T) {
+	machine.SkipRace(t)
+	const two = "{name: kept, quota: 1000/month, unit: tokens}, {name: reset, quota: 990/day, unit: tokens}"
+	set, err := policy.Parse("limits.yaml", []byte(strings.Replace(quotasYAML, "{quota: 1000/month, unit: tokens}", two, 1)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		l := newQuotasAt(t, 1, fiveNodes[:3], func(c *node.Config) {
+			c.Heal = quotaHeal
+			c.Policies = set
+		})
+		l.reserveAll(true, time.Hour) // never settled
+		settle := l.reserveAll(true, time.Hour)
+		time.Sleep(2 * time.Second)
+
+		l.kill()
+		l.begin("n1")
+		time.Sleep(30 * time.Second)
+		l.eachKey(func(key string) error {
+			_, err := l.get("n1").Reset(t.Context(), policy.ResetRequest{Policy: "llm", Key: key, Name: "reset"})
+			return err
+		})
+		l.expect = 3 // so that they join n1, and bootstrap no cluster of their own
+		l.start("n2")
+		l.start("n3")
+		time.Sleep(10 * time.Second)
+		l.wantUsed("n1", "llm", 200)
+		settle("n1", 4)
+		l.wantUsed("n1", "llm", 104)
+		for _, d := range l.askAll("n1", "llm", 0) {
+			if d.Limit != 1000 {
+				t.Fatalf("the limit that was reset has the least remaining: %+v", d)
+			}
+		}
+	})
 }

@@ -218,7 +218,7 @@ func (f *fork) keepWaitingAs(other *fork) (marks []ownership.Settlement) {
 // fork f. It replays the begun reservations of s.
 func (r *round) diff(f *fork, before []table.Batch, s state) []table.Correction {
 	d := table.Divergence{Before: before, After: s.batches, Repeats: r.repeatsSince(f), OwnerLost: !f.Founding}
-	corrections, replayed, err := r.table.DiffInto(r.part, d, r.resetSince(f), r.now, time.Now())
+	corrections, replayed, err := r.table.DiffInto(r.part, d, r.resetsSince(f), r.now, time.Now())
 	r.err = errors.Join(r.err, err)
 	last := r.forks[len(r.forks)-1]
 	for number, repeat := range replayed {
@@ -227,17 +227,20 @@ func (r *round) diff(f *fork, before []table.Batch, s state) []table.Correction 
 	return corrections
 }
 
-// resetSince returns a function that reports whether any limit of a key was reset since fork f.
-func (r *round) resetSince(f *fork) func(bucket.ID) bool {
-	ids := make(map[bucket.ID]bool)
+// resetsSince returns, by key, the tags of the limits that were reset since fork f.
+func (r *round) resetsSince(f *fork) map[bucket.ID][]uint64 {
+	tags := make(map[bucket.ID][]uint64)
 	for _, since := range r.forks[slices.Index(r.forks, f):] {
 		for _, n := range since.notes {
-			if n.kind == noteReset || n.kind == noteResetLimit {
-				ids[n.ID] = true
+			switch n.kind {
+			case noteReset:
+				tags[n.ID] = append(tags[n.ID], bucket.AllLimits)
+			case noteResetLimit:
+				tags[n.ID] = append(tags[n.ID], n.number)
 			}
 		}
 	}
-	return func(id bucket.ID) bool { return ids[id] }
+	return tags
 }
 
 // repeatsSince returns the numbered operations that were applied since fork f.
