@@ -3,8 +3,10 @@ package sim
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -239,6 +241,22 @@ func TestMergeKeepsRefunds(t *testing.T) {
 		heal()
 		time.Sleep(5 * time.Second)
 		l.wantUsed("n2", "open", 60)
+	})
+}
+
+// TestRecoveryLogsWhatItWaitsFor: the log must not ask an operator to start the node that writes it.
+func TestRecoveryLogsWhatItWaitsFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		logger := slog.New(slog.NewTextHandler(&log, nil))
+		l := newQuotasAt(t, 1, fiveNodes[:3], func(c *node.Config) { c.Logger = logger })
+		l.kill()
+		l.begin("n1")
+		l.kill()
+		synctest.Wait()
+		if got := log.String(); strings.Contains(got, "start n1") || !strings.Contains(got, "waiting for the other nodes' disks") {
+			t.Errorf("want a wait for the other disks:\n%s", got)
+		}
 	})
 }
 
