@@ -40,6 +40,8 @@ type Config struct {
 	// for all addresses of the name, which is resolved at every Join. A seed may be down, may not
 	// exist yet, and may be this node.
 	Seeds []string
+	// Dir, if set, is a directory in which the addresses of members are stored, for when no seed answers.
+	Dir string
 	// Label names the cluster, in 1 to MaxLabelBytes. Nodes with a different label are refused.
 	Label string
 	// Key encrypts and authenticates gossip with AES-256-GCM. It has 32 bytes and is the same on

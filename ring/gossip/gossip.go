@@ -29,6 +29,7 @@ type Gossip struct {
 	list       *memberlist.Memberlist
 	resolver   resolver
 	seeds      []seed
+	book       *addressBook // nil if no addresses are stored
 	self       selfAddrs
 	wireLabel  string
 	refused    atomic.Bool // a node has refused the latest Join

@@ -76,6 +76,7 @@ func start(cfg Config, s testHooks) (_ *Gossip, err error) {
 	}
 	cfg.Self.Peer = reachable(cfg.Self.Peer, advertised.Addr())
 	g.roster = newRoster(cfg.Self)
+	g.book = openAddressBook(cfg.Dir, advertised, addrs.seeds, g.log)
 	conf := memberlistConfig(cfg, bound, advertised)
 	conf.Logger = logger
 	if g.keyring, err = newKeyring(cfg.keys()); err != nil {
