@@ -37,12 +37,16 @@ func newQuotasWithDirs(t *testing.T) *lives {
 
 // reserveAll reserves 100 tokens of each key at n1, and returns a function that settles them all at a node.
 func (l *lives) reserveAll(begin bool, life time.Duration) (settle func(at string, tokens int64)) {
+	return l.reserveAllAt("n1", begin, life)
+}
+
+func (l *lives) reserveAllAt(name string, begin bool, life time.Duration) (settle func(at string, tokens int64)) {
 	var ids sync.Map
 	l.eachKey(func(key string) error {
 		req := policy.ReserveRequest{Begin: begin, Life: life, Known: map[string]int64{"tokens": 100}}
 		req.Policy = "llm"
 		req.Key = key
-		r, err := l.get("n1").Reserve(l.t.Context(), req)
+		r, err := l.get(name).Reserve(l.t.Context(), req)
 		ids.Store(key, r.ID)
 		return err
 	})

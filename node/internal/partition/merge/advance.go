@@ -85,6 +85,10 @@ func (r *round) answer(i int, answers []answer) {
 			continue
 		}
 		h, err := (&Log{data: a.Log}).history()
+		// The other side has missed a takeover from which the base descends. Its state would undo the usage since.
+		if f.FromDisk && v.AsOf.After(f.Began) && h.provisional != 0 && h.latest.Before(f.Floor) {
+			continue
+		}
 		r.err, complete = errors.Join(r.err, err), isPredecessor
 		r.rebase(f, state{version: v, batches: WithWallTimes(a.Memory, a.received), bills: a.Bills, history: h})
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/ownership"
 	"github.com/drossel-dev/drossel/transport"
 )
 
@@ -29,6 +30,7 @@ type correctRequest struct {
 	Seq        uint64
 	Age        time.Duration // of the takeover
 	Correction table.Correction
+	Descent    ownership.Settlement // from the takeover; older releases leave it zero
 
 	began time.Time // of the takeover
 }
@@ -98,17 +100,17 @@ func (m *Merger) Renewed() {
 // enqueue queues the difference between a last state and the base of its first takeover without a quorum.
 func (m *Merger) enqueue(last remains) error {
 	h, err := last.ledger.Log.history()
-	i := slices.IndexFunc(h.forks, func(f *fork) bool { return f.Minority && !f.Founding && f.Line == last.Line })
-	if i < 0 {
+	f := h.departure(last.Line)
+	if f == nil {
 		return err
 	}
-	d := table.Divergence{Before: h.forks[i].included(), After: last.batches, OwnerLost: true}
+	d := table.Divergence{Before: f.included(), After: last.batches, OwnerLost: true}
 	corrections, err := m.cfg.Owned.Diff(d, m.cfg.Now(), time.Now())
 	o, part := &m.outbox, last.Partition
 	for _, c := range corrections {
 		for c.Keys = range slices.Chunk(c.Keys, maxKeys) {
 			o.seq++
-			r := correctRequest{Partition: part, Seq: o.seq, Correction: c, began: h.forks[i].Began}
+			r := correctRequest{Partition: part, Seq: o.seq, Correction: c, Descent: f.descent(), began: f.Began}
 			o.queues[part] = append(o.queues[part], r)
 		}
 	}
@@ -179,6 +181,10 @@ func (m *Merger) serveCorrect(from transport.Hello, r correctRequest) (bool, err
 	defer m.cfg.Lock.Unlock()
 	if r.Partition < 0 || r.Partition >= len(m.parts) || !m.cfg.Decides(r.Partition) {
 		return false, nil
+	}
+	// The partition has this usage from a disk or a replica of the sender's side.
+	if m.cfg.Owned.Ledgers[r.Partition].Bills.has(r.Descent.Debtor, r.Descent.Seq) {
+		return true, nil
 	}
 	c := r.Correction
 	debtor := "merge " + cluster.ProcessName(from.ID, from.Boot)

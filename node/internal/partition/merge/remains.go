@@ -317,8 +317,8 @@ func (m *Merger) newestRemains(q query) (newest remains, ok bool) {
 		switch {
 		case !q.Known.Less(v.Copy), q.Restored && time.Since(v.AsOf) < q.Age:
 			return false
-		case v.Line != q.Line: // the other side's own takeovers have the same term, and merge by themselves
-			return v.Claim.Term < q.Claim.Term && time.Since(saved) <= q.Age
+		case v.Line != q.Line:
+			return time.Since(saved) <= q.Age
 		}
 		return v.Claim.Less(q.Claim)
 	}
@@ -326,7 +326,7 @@ func (m *Merger) newestRemains(q query) (newest remains, ok bool) {
 		m.KeepRemains(q.Partition)
 	}
 	for _, r := range p.remains {
-		if wanted(r.version, r.saved) && newest.Less(r.Copy) {
+		if wanted(r.version, r.saved) && newest.Less(r.Copy) && (r.Line == q.Line || q.wantsFromOtherSide(&r)) {
 			newest = r
 		}
 	}

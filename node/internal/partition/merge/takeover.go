@@ -23,6 +23,7 @@ func (m *Merger) TakeOver(a *ownership.Mint, move func()) {
 	}
 	m.RetireReplica(a.Partition, a.Claim)
 	move()
+	m.noteDescent(a.Partition, f)
 	p.unopened = f
 	if a.From == ownership.Nothing {
 		f.Known = version{}
@@ -111,6 +112,7 @@ func (m *Merger) Recovered(part int, found DiskState, read, missing []string) {
 			m.applyMarks(part, []ownership.Settlement{restored.mark(node)})
 		}
 	}
+	m.noteDescent(part, h.forks...)
 	f.FromDisk = len(found.Batches) > 0
 	if f.FromDisk || h.encode() != nil {
 		f.base, f.Known.AsOf = m.snapshot(m.cfg.Owned, part), found.asOf()

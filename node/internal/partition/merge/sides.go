@@ -1,0 +1,51 @@
+package merge
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/drossel-dev/drossel/node/ownership"
+)
+
+// The usage of a side that yields must reach the other side in exactly one way: as corrections if it has taken the
+// partition over, and otherwise as remains. Terms cannot tell which, because they restart with all nodes of a side.
+
+// departure returns the first takeover or founding of a line without a quorum, or nil.
+func (h history) departure(line uint64) *fork {
+	i := slices.IndexFunc(h.forks, func(f *fork) bool {
+		// Unless it is provisional, the other side reads a founder's usage from its disk.
+		return f.Minority && f.Line == line && (!f.Founding || h.provisional != 0)
+	})
+	if i < 0 {
+		return nil
+	}
+	return h.forks[i]
+}
+
+// descent returns the record that a state descends from the side of f. It is stored among the bills, and so outlives f.
+func (f *fork) descent() ownership.Settlement {
+	return ownership.Settlement{Debtor: fmt.Sprint("descends from line ", f.Line), Seq: 1}
+}
+
+// noteDescent makes a partition refuse the corrections since some forks, because it has that usage.
+func (m *Merger) noteDescent(part int, forks ...*fork) {
+	for _, f := range forks {
+		if f.Minority {
+			m.applyMarks(part, []ownership.Settlement{f.descent()})
+		}
+	}
+}
+
+// wantsFromOtherSide reports whether a query takes remains of another line.
+func (q *query) wantsFromOtherSide(r *remains) bool {
+	h, _ := r.ledger.Log.history() // the asker reports the damage
+	// Corrections would add the same usage, unless the asker descends from that side.
+	if h.departure(r.Line) != nil && q.Known.Claim != r.Claim {
+		return false
+	}
+	// The asker has begun from disks, perhaps with new terms, while this side has kept its owner.
+	if q.Known.Claim.Owner == "" && r.Seq == finalSeq && h.provisional != 0 {
+		return true
+	}
+	return r.Claim.Term < q.Claim.Term
+}
