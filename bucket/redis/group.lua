@@ -1473,7 +1473,9 @@ local function reservations()
 			b.raises[#b.raises + 1] = {at = now, before = before}
 		end
 		b.state = max(b.state, booking.state)
-		b.ends = max(b.ends, ceil((now + booking.life) / SECOND))
+		if b.ends == 0 or not booking.is_check then -- unsettled recognizes a check by its lack of a life
+			b.ends = max(b.ends, ceil((now + booking.life) / SECOND))
+		end
 		b.expires = max(b.expires, ceil((now + booking.valid) / SECOND) + SLACK)
 		local try = #b.tries <= MAX_TRIES * 17 and booking.try or "*"
 		if not string.find(b.tries, booking.try, 1, true) and not string.find(b.tries, try, 1, true) then

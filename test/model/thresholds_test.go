@@ -220,3 +220,18 @@ func TestUnusedLeaseReachesNoThreshold(t *testing.T) {
 		load{"ann", 60, time.Millisecond},
 	}})
 }
+
+// replayNotifying compares the notifications of a sequence at an owner and in both strict stores.
+func replayNotifying(t *testing.T, c Config, steps ...step) {
+	t.Helper()
+	for _, target := range []target{onNode, onMemory, onRedis} {
+		t.Run(string(target), func(t *testing.T) {
+			replay(t, sequence{Target: target, Notify: true, Config: c, Steps: steps})
+		})
+	}
+}
+
+func TestRepeatedCheckStaysFinalUsage(t *testing.T) {
+	replayNotifying(t, withProTier(userPolicy(tokenQuota("a", 21)), "101/month"),
+		check{User: "ann", Tier: "pro", Tokens: 5, ID: "id"}, checkWithID)
+}
