@@ -1577,7 +1577,11 @@ if action == "read" then
 			if not same_kind(old, l) then latest = old.kind.used(s, old) end
 		end
 		local mark = marks and marks[l.tag]
-		if mark and mark.at >= since then since, generation = mark.at, mark.at end
+		if mark and mark.at >= since then
+			since = mark.at
+			-- A mark that expires within the period is from the reset of another window.
+			if not l.windows or mark.ends >= find(l, now).ends then generation = mark.at end
+		end
 		for _, b in ipairs(unsettled) do
 			if b.taken >= since then pending = pending + (b.costs[l.tag] or 0) end
 			if b.ends * SECOND > now then open = 1 end

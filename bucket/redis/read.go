@@ -48,12 +48,15 @@ func (g *groupState) read(now bucket.Instant, a *Ask) []Reading {
 	for i, l := range a.Limits {
 		r := &all[i]
 		r.Reading = g.Read(&g.inactive, l, now)
-		var since bucket.Instant
+		since, last := bucket.Instant(0), now
 		if l.Algorithm == bucket.CalendarWindow {
-			since = bucket.Instant(l.WindowAt(int64(now)).Start)
+			w := l.WindowAt(int64(now))
+			since, last = bucket.Instant(w.Start), bucket.Instant(w.End-1)
 		}
 		if number, at := g.inactive.LastReset(l.Tag, now); number > 0 && at >= since {
-			since, r.Generation = at, number
+			since = at
+			// A mark that expires within the period is from the reset of another window.
+			r.Generation, _ = g.inactive.LastReset(l.Tag, last)
 		}
 		if !a.Reservations {
 			continue

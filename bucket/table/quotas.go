@@ -54,7 +54,9 @@ func (t *Table) Quotas(part int, id bucket.ID, now bucket.Instant) (all []Quota,
 			since, generation := bucket.Instant(w.Start-wall), int64(0)
 			if in := p.inactiveOf(slot); in != nil {
 				if number, at := in.LastReset(l.Tag, now); number > 0 && at >= since {
-					since, generation = at, number
+					since = at
+					// A mark that expires within the period is from the reset of another window.
+					generation, _ = in.LastReset(l.Tag, bucket.Instant(w.End-wall-1))
 				}
 			}
 			reserved := p.bookings().reserved(id, g, i, since, now)

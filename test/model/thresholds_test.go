@@ -235,3 +235,10 @@ func TestRepeatedCheckStaysFinalUsage(t *testing.T) {
 	replayNotifying(t, withProTier(userPolicy(tokenQuota("a", 21)), "101/month"),
 		check{User: "ann", Tier: "pro", Tokens: 5, ID: "id"}, checkWithID)
 }
+
+// The key forgets the reset of its sliding window after about a minute, long before the month ends.
+func TestResetOfShorterWindowRepeatsNoThreshold(t *testing.T) {
+	replayNotifying(t, userPolicy(slidingTokens("52/min")),
+		pass{time.Minute}, tokens(1), setLimit{Limit: tokenQuota("a", 100)}, reset{User: "ann"},
+		tokens(20), pass{2 * time.Minute}, tokens(1), reset{User: "ann"}, tokens(20))
+}
