@@ -242,3 +242,15 @@ func TestResetOfShorterWindowRepeatsNoThreshold(t *testing.T) {
 		pass{time.Minute}, tokens(1), setLimit{Limit: tokenQuota("a", 100)}, reset{User: "ann"},
 		tokens(20), pass{2 * time.Minute}, tokens(1), reset{User: "ann"}, tokens(20))
 }
+
+// The open reservation keeps the key on the watch list while its quota is lowered.
+func TestLoweredQuotaNotifiesWithTheNextRequest(t *testing.T) {
+	config, lower := userPolicy(tokenQuota("a", 50)), setLimit{Limit: tokenQuota("a", 7)}
+	t.Run("check", func(t *testing.T) {
+		replayNotifying(t, config, tokens(3), reserveTen, lower, tokens(1))
+	})
+	t.Run("settlement", func(t *testing.T) {
+		replayNotifying(t, config,
+			reserveTen, reserve{Label: 2, User: "ann", Tokens: 3}, settle{Of: 2, Tokens: 3}, lower, tokens(1))
+	})
+}
