@@ -1,6 +1,7 @@
 package model
 
 import (
+	"reflect"
 	"testing"
 	"time"
 )
@@ -57,4 +58,12 @@ func TestInvalidKeysCountByAddress(t *testing.T) {
 	c.APIKeys, c.InvalidKeys = map[string]Identity{apiKeyOf("ann"): {User: "ann"}}, Limit{Name: "a", Rate: "2/min"}
 	right, wrong := guess{check{User: "ann", Tokens: 1}, "192.0.2.1"}, guess{check{User: "mallory"}, "192.0.2.1"}
 	everywhere(t, c, right, wrong, right, wrong, right, wrong, guess{right.Check, "192.0.2.2"}, pass{30 * time.Second}, right)
+}
+
+// Invalid keys are not counted without an address, so clearing it would cause another difference.
+func TestShrinkingKeepsTheAddress(t *testing.T) {
+	wrong := guess{check{User: "mallory"}, "192.0.2.1"}
+	for _, simpler := range simplifications(reflect.ValueOf(wrong)) {
+		t.Errorf("%+v was simplified to %+v", wrong, simpler)
+	}
 }

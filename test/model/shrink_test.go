@@ -43,7 +43,8 @@ func (h *harness) shrink(seq sequence, failure outcome) (sequence, error) {
 }
 
 // essential are the fields that are never cleared. Without them the sequence would be malformed.
-var essential = strings.Fields("Target Policy Name Unit Key User Model Of Label To Rate Sliding Quota InFlight Requests Tokens Time Gap")
+var essential = strings.Fields(
+	"Target Policy Name Unit Key User Address Model Of Label To Rate Sliding Quota InFlight Requests Tokens Time Gap")
 
 // simplifications returns copies of v in which one field is cleared or one element is deleted.
 func simplifications(v reflect.Value) (all []reflect.Value) {
