@@ -109,8 +109,8 @@ func (r *runner) checked(label int, req Request, got policy.Decision, err error)
 	}
 	r.compare(got, err, want)
 	r.noteRequested(want)
-	if want.Allowed && r.seq.RunningClock && len(r.history.current.split(req)) > 1 {
-		r.commits = append(r.commits, commit{r.model.now, want.Limits})
+	if want.Allowed {
+		r.noteCommit(req, want.Limits)
 	}
 	if want.Allowed && !want.Repeated && label != 0 {
 		r.checks[label] = &admittedCheck{request: req, at: r.model.now, revision: len(r.model.earlier)}

@@ -18,6 +18,29 @@ type commit struct {
 	limits []demand
 }
 
+// The commit of a key that has room for ampleChecks more such checks is batched for longer: see
+// node/internal/engine/DESIGN.md.
+const (
+	ampleChecks        = 64
+	batchedCommitDelay = maxLatency + 20*time.Millisecond
+)
+
+// noteCommit records an admitted check. Even that of one key has a commit, if its ban or the limit on
+// invalid API keys is asked at the same time.
+func (r *runner) noteCommit(req Request, limits []demand) {
+	mayLag := r.seq.RunningClock && len(r.history.current.split(req)) > 1
+	if mayLag {
+		r.commits = append(r.commits, commit{r.model.now, limits})
+	}
+	if r.seq.Target != onCluster || r.hasLeases() { // the times of leased keys are not compared
+		return
+	}
+	isAmple := func(d demand) bool { return d.remaining(d.least)/ampleChecks >= max(d.cost, 1) }
+	if !mayLag || slices.ContainsFunc(limits, isAmple) {
+		r.committed = time.Now().Add(batchedCommitDelay)
+	}
+}
+
 // allowForCommits is called before d passes. It raises the upper bound of each bucket whose commit may
 // be on its way by what drains meanwhile.
 func (r *runner) allowForCommits(d time.Duration) {
@@ -62,4 +85,16 @@ func TestTimePassesDuringCommit(t *testing.T) {
 		})...)
 	seq.RunningClock = true
 	replay(t, seq)
+}
+
+func TestDrainAfterBatchedCommit(t *testing.T) {
+	config := with(userPolicy(tokenRate("a", "30001/d")), func(p *Policy) { p.BlockFor = 15 * time.Minute })
+	for via := range 3 {
+		seq := on(onCluster, config,
+			check{Label: 1, Via: via, User: "eve", Tokens: 7}, setLimit{Limit: tokenRate("a", "30001/h")})
+		replay(t, seq)
+		seq.BackToBack = true
+		seq.RunningClock = true
+		replay(t, seq)
+	}
 }

@@ -33,6 +33,7 @@ type runner struct {
 	denied       bool      // in the current step
 	deniedAt     time.Time // when a request was last denied
 	commits      []commit
+	committed    time.Time // when the awaited commits have arrived, by the network's clock
 	flooded      bool
 
 	err      error // the first difference
@@ -234,6 +235,9 @@ func (s pass) run(r *runner) {
 	r.catchUp()
 }
 
+// awaitCommits is called before the clock runs. It waits for the commits that allowForCommits does not cover.
+func (r *runner) awaitCommits() { time.Sleep(time.Until(r.committed)) }
+
 // advance lets time pass in the product. Only reservations, heartbeats and the age of data on disk
 // depend on long timers.
 func (r *runner) advance(d time.Duration) {
@@ -241,6 +245,7 @@ func (r *runner) advance(d time.Duration) {
 	if len(r.model.reservations) > 0 || r.seq.Target == onCluster || has[restart](r.seq) {
 		timers = longestTimer
 	}
+	r.awaitCommits()
 	r.product.clock.advance(d, timers)
 }
 
@@ -263,6 +268,7 @@ func (r *runner) catchUp() {
 }
 
 func (r *runner) changeMembers(change func() error) {
+	r.awaitCommits()
 	r.fail(r.product.changeMembers(change))
 	r.startedAt = len(r.model.earlier)
 	r.catchUp()
