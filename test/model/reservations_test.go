@@ -36,6 +36,7 @@ func (s reserve) run(r *runner) {
 	if r.compare(got.Decision, err, want); !want.Allowed {
 		return
 	}
+	r.renewals[res] = time.Now()
 	// The product lists no tokens if they are neither limited nor billed. A repetition may list fewer.
 	if tokens, ok := got.Costs[Tokens]; ok && tokens != res.request.Tokens && (!want.Repeated || tokens > res.request.Tokens && holdsAll(res, want)) {
 		r.fail(fmt.Errorf("%d tokens are reserved, want %d", tokens, res.request.Tokens))
@@ -142,6 +143,7 @@ func (s extend) run(r *runner) {
 func (r *runner) renewed(res *reserved, got policy.Reservation, err error, want Answer) {
 	if want.Allowed {
 		res.id, want.Limits = got.ID, nil // an admission of these calls describes no limit
+		r.renewals[res.Reservation] = time.Now()
 	}
 	r.compare(got.Decision, err, want)
 }

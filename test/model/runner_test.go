@@ -25,6 +25,7 @@ type runner struct {
 	checks       map[int]*admittedCheck // by label
 	reservations map[int]*reserved      // by label
 	ids          map[string]issuedID
+	renewals     map[*Reservation]time.Time // when each life last began, by the network's clock
 	lastLimits   map[limitID]limitSince
 	edited       time.Time // when the policies last changed
 	startedAt    int       // the revision at which a node last joined or restarted
@@ -92,7 +93,7 @@ func (h *harness) attempt(seq sequence, choices []bool) (o outcome) {
 		r := &runner{
 			ctx: t.Context(), seq: seq, product: p, history: history{seq.Config, seq.Config},
 			checks: map[int]*admittedCheck{}, reservations: map[int]*reserved{}, ids: map[string]issuedID{},
-			lastLimits: map[limitID]limitSince{},
+			lastLimits: map[limitID]limitSince{}, renewals: map[*Reservation]time.Time{},
 		}
 		r.fail(p.boot())
 		if r.model = New(p.clock.time(), seq.Config); seq.Target == onRedis {
@@ -253,13 +254,22 @@ func (r *runner) advance(d time.Duration) {
 // after its last renewal, and timers are ahead of the clock.
 const expiryMargin = 3 * time.Second
 
+// isExpiring reports whether a reservation is close to the end of its life, by the clock or by the timers.
+// Timers gain on the clock with every operation, so after a load they are seconds ahead.
+func (r *runner) isExpiring(res *Reservation) bool {
+	left := res.ends.Sub(r.product.clock.time())
+	if res.closed || left <= -expiryMargin {
+		return false
+	}
+	renewed, ok := r.renewals[res]
+	return left < expiryMargin || (ok && res.life-time.Since(renewed) < expiryMargin)
+}
+
 // catchUp brings the model to the time of the product. No operation runs close to the end of a
 // reservation's life, where either answer would be right.
 func (r *runner) catchUp() {
 	clock := r.product.clock
-	for r.isCommitExpiring() || slices.ContainsFunc(r.model.reservations, func(res *Reservation) bool {
-		return !res.closed && clock.time().Sub(res.ends).Abs() < expiryMargin
-	}) {
+	for r.isCommitExpiring() || slices.ContainsFunc(r.model.reservations, r.isExpiring) {
 		r.advance(expiryMargin)
 	}
 	r.allowNotifications()

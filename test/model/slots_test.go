@@ -65,3 +65,9 @@ func TestRepeatTakesNoSlotOfLaterOverride(t *testing.T) {
 			reserve{Label: 2, User: "ann", Tier: "free"}))
 	}
 }
+
+// TestSlotExpiresDuringLoad takes 6 s by the clock, but longer than the slot's life by the timers.
+func TestSlotExpiresDuringLoad(t *testing.T) {
+	replay(t, backToBackOn(onCluster, userPolicy(Limit{Name: "slots", InFlight: 2}),
+		reserve{Label: 1, User: "ann", Life: 10 * time.Second}, steady("ann", 700), reserve{Label: 2, User: "ann"}))
+}
