@@ -101,3 +101,28 @@ func TestSidesThatRestartAddUp(t *testing.T) {
 		})
 	}
 }
+
+// TestQuorumRestartsAfterTakeover: its disks have usage that the state of the other side must not undo.
+func TestQuorumRestartsAfterTakeover(t *testing.T) {
+	machine.Heavy(t)
+	machine.SkipRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		l := newQuotasAt(t, 1, fiveNodes[:3], func(c *node.Config) { c.Heal = quotaHeal })
+		l.expect = 0
+		heal := l.cut("n1")
+		time.Sleep(2 * quotaHeal)
+		l.useAll("n1", "open", 1)
+		l.useAll("n2", "open", 2)
+		time.Sleep(2 * time.Second)
+		l.crashNow("n2", "n3")
+		var starting sync.WaitGroup
+		starting.Go(func() { l.start("n2") })
+		l.start("n3")
+		starting.Wait()
+		time.Sleep(10 * time.Second)
+		l.useAll("n2", "open", 4)
+		heal()
+		time.Sleep(10 * time.Second)
+		l.wantUsed("n1", "open", 107)
+	})
+}

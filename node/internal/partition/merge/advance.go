@@ -85,8 +85,8 @@ func (r *round) answer(i int, answers []answer) {
 			continue
 		}
 		h, err := (&Log{data: a.Log}).history()
-		// The other side has missed a takeover from which the base descends. Its state would undo the usage since.
-		if f.FromDisk && v.AsOf.After(f.Began) && h.provisional != 0 && h.latest.Before(f.Floor) {
+		// The state of the other side would undo the usage since an earlier takeover.
+		if v.AsOf.After(f.Began) && f.hasLeft(h) {
 			continue
 		}
 		r.err, complete = errors.Join(r.err, err), isPredecessor

@@ -315,7 +315,11 @@ func (m *Merger) newestRemains(q query) (newest remains, ok bool) {
 	p := &m.parts[q.Partition]
 	wanted := func(v version, saved time.Time) bool {
 		switch {
-		case !q.Known.Less(v.Copy), q.Restored && time.Since(v.AsOf) < q.Age:
+		case !q.Known.Less(v.Copy):
+			return false
+		case v.Line != q.Line && v.Claim == q.Known.Claim: // the owner of the base has continued on the other side
+			return time.Since(saved) <= q.Age
+		case q.Restored && time.Since(v.AsOf) < q.Age:
 			return false
 		case v.Line != q.Line:
 			return time.Since(saved) <= q.Age

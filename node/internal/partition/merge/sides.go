@@ -49,3 +49,9 @@ func (q *query) wantsFromOtherSide(r *remains) bool {
 	}
 	return r.Claim.Term < q.Claim.Term
 }
+
+// hasLeft reports whether the base is from disks, and descends from a takeover since the side of h has lost its quorum.
+func (f *fork) hasLeft(h history) bool {
+	anchor := h.anchor()
+	return f.FromDisk && anchor != nil && h.latest.Before(f.Floor) && f.Floor.After(anchor.Known.AsOf.Add(-diskLag))
+}
