@@ -63,7 +63,7 @@ func (b *addressBook) list() []netip.AddrPort {
 }
 
 // save replaces the stored addresses, unless an earlier write is still in progress.
-func (b *addressBook) save(addrs []netip.AddrPort) {
+func (b *addressBook) save(ctx context.Context, addrs []netip.AddrPort) {
 	slices.SortFunc(addrs, netip.AddrPort.Compare)
 	b.mu.Lock()
 	isDue := !b.saving && !slices.Equal(addrs, b.addrs)
@@ -72,6 +72,8 @@ func (b *addressBook) save(addrs []netip.AddrPort) {
 	if !isDue {
 		return
 	}
+	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
+	defer cancel()
 	result := make(chan error, 1)
 	go func() { result <- b.write(addrs) }()
 	select {
@@ -79,7 +81,7 @@ func (b *addressBook) save(addrs []netip.AddrPort) {
 		if err != nil {
 			b.log.add(slog.LevelWarn, "cannot store the addresses of the members; check the disk", slog.Any("err", err))
 		}
-	case <-time.After(saveTimeout):
+	case <-ctx.Done():
 	}
 }
 
@@ -103,14 +105,14 @@ func (b *addressBook) write(addrs []netip.AddrPort) error {
 
 // rememberMembers stores the addresses of the live members that are not among the seeds. That suffices:
 // of two nodes, the one that has stopped first knows the other.
-func (g *Gossip) rememberMembers(seeds []target) {
+func (g *Gossip) rememberMembers(ctx context.Context, seeds []target) {
 	var addrs []netip.AddrPort
 	for addr := range g.roster.idsByAddr() {
 		if !slices.ContainsFunc(seeds, func(t target) bool { return t.addr == addr }) {
 			addrs = append(addrs, addr)
 		}
 	}
-	g.book.save(addrs)
+	g.book.save(ctx, addrs)
 }
 
 // contactRemembered contacts stored addresses without a live member. They may be outdated, so errors are ignored.
