@@ -161,9 +161,7 @@ func TestSystemCalls(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, args := range [][]string{{"check", "api", "ann"}, {"members"}, {"token", "new", "ops", "--role", "admin"}} {
-		out, err := exec.CommandContext(t.Context(), binary, append(args, "--addr", d.http)...).CombinedOutput()
-		// Tracing can stall the service until its authority expires, which members then reports.
-		if err != nil && (args[0] != "members" || !strings.Contains(string(out), "has no quorum")) {
+		if out, err := exec.CommandContext(t.Context(), binary, append(args, "--addr", d.http)...).CombinedOutput(); err != nil {
 			t.Errorf("%q: %v: %s", args, err, out)
 		}
 	}
