@@ -323,7 +323,7 @@ func (g *groupState) reserve(now bucket.Instant, a *Ask, b *reservation, r *Repl
 		b.raises = append(b.raises[max(n+1-maxRaises, 0):], raise{now, maps.Clone(b.costs)})
 	}
 	b.state = max(b.state, req.State)
-	if b.holdEnds == 0 || !req.IsCheck() { // a Read recognizes a check by its lack of a life
+	if b.holdEnds == 0 || !req.IsCheck() { // otherwise Read would count a repeated check as reserved
 		b.holdEnds = max(b.holdEnds, secondAfter(now, req.Life))
 	}
 	b.expires = max(b.expires, secondAfter(now, req.Valid)+bucket.Instant(numberSlack))

@@ -22,18 +22,19 @@ func (h history) departure(line uint64) *fork {
 	return h.forks[i]
 }
 
-// descent returns the record that a state descends from the side of f. It is stored among the bills, and so outlives f.
+// descent returns the record that a state descends from the side of f. The ledger keeps it after f is dropped.
 func (f *fork) descent() ownership.Settlement {
 	return ownership.Settlement{Debtor: fmt.Sprint("descends from line ", f.Line), Seq: 1}
 }
 
-// noteDescent makes a partition refuse the corrections since some forks, because it has that usage.
-func (m *Merger) noteDescent(part int, forks ...*fork) {
+// descents returns the records that make a partition ignore corrections whose usage it already has.
+func descents(forks ...*fork) (records []ownership.Settlement) {
 	for _, f := range forks {
 		if f.Minority {
-			m.applyMarks(part, []ownership.Settlement{f.descent()})
+			records = append(records, f.descent())
 		}
 	}
+	return records
 }
 
 // wantsFromOtherSide reports whether a query takes remains of another line.

@@ -23,7 +23,9 @@ func (m *Merger) TakeOver(a *ownership.Mint, move func()) {
 	}
 	m.RetireReplica(a.Partition, a.Claim)
 	move()
-	m.noteDescent(a.Partition, f)
+	if f.Minority {
+		m.applyMarks(a.Partition, descents(f))
+	}
 	p.unopened = f
 	if a.From == ownership.Nothing {
 		f.Known = version{}
@@ -112,7 +114,9 @@ func (m *Merger) Recovered(part int, found DiskState, read, missing []string) {
 			m.applyMarks(part, []ownership.Settlement{restored.mark(node)})
 		}
 	}
-	m.noteDescent(part, h.forks...)
+	if records := descents(h.forks...); len(records) > 0 {
+		m.applyMarks(part, records)
+	}
 	f.FromDisk = len(found.Batches) > 0
 	if f.FromDisk || h.encode() != nil {
 		f.base, f.Known.AsOf = m.snapshot(m.cfg.Owned, part), found.asOf()
