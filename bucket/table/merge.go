@@ -355,18 +355,24 @@ func (t *Table) Correct(part int, c Correction, now bucket.Instant) (failed erro
 			failed = cmp.Or(t.raiseRecord(p, k.ID, g, now, min(k.Costs[0], g.limits[0].Burst)), failed)
 			continue
 		}
-		charges, refunds := make([]int64, len(k.Costs)), make([]int64, len(k.Costs))
-		for i, cost := range k.Costs {
-			cost = min(max(cost, -bucket.MaxTokens), bucket.MaxTokens)
-			charges[i], refunds[i] = max(cost, 0), max(-cost, 0)
-		}
-		if err := t.debit(p, k.ID, g, now, slices.Max(charges), charges); err != nil {
+		failed = cmp.Or(t.addUsage(p, k.ID, g, now, k.Costs, (*Group).keptOnCharge), failed)
+	}
+	return failed
+}
+
+// addUsage charges the positive costs and refunds the negative ones. kept is as in refund.
+func (t *Table) addUsage(
+	p *partition, id bucket.ID, g *Group, now bucket.Instant, costs []int64, kept func(g, other *Group) bool,
+) error {
+	charges, refunds := make([]int64, len(costs)), make([]int64, len(costs))
+	for i, cost := range costs {
+		cost = min(max(cost, -bucket.MaxTokens), bucket.MaxTokens)
+		charges[i], refunds[i] = max(cost, 0), max(-cost, 0)
+	}
+	failed := t.debit(p, id, g, now, slices.Max(charges), charges)
+	if largest := slices.Max(refunds); largest > 0 {
+		if _, _, err := t.refund(p, id, g, now, now, largest, refunds, kept, true); err != nil {
 			failed = err
-		}
-		if largest := slices.Max(refunds); largest > 0 {
-			if _, _, err := t.refund(p, k.ID, g, now, now, largest, refunds, (*Group).keptOnCharge, true); err != nil {
-				failed = err
-			}
 		}
 	}
 	return failed

@@ -42,6 +42,7 @@ func TestSidesThatRestartAddUp(t *testing.T) {
 				l.expect = 0
 				l.reserveAll(true, time.Hour)("n1", 300) // so that a double refund shows
 				l.reserveAll(false, 10*time.Second)
+				during := l.reserveAll(true, time.Hour)
 				after := l.reserveAll(true, time.Hour)
 				time.Sleep(2 * time.Second)
 				var heals []func()
@@ -68,6 +69,7 @@ func TestSidesThatRestartAddUp(t *testing.T) {
 				for _, side := range early {
 					l.reserveAllAt(side[0], true, time.Hour)(side[len(side)-1], 4)
 				}
+				during(early[0][0], 16)
 				across := l.reserveAllAt(early[0][0], true, time.Hour)
 				want := int64(100)
 				for i, side := range early {
@@ -90,7 +92,7 @@ func TestSidesThatRestartAddUp(t *testing.T) {
 				after("n1", 1)
 				across("n1", 2)
 				l.wantUsed("n1", "open", want)
-				l.wantUsed("n1", "llm", int64(303+4*len(early)))
+				l.wantUsed("n1", "llm", int64(319+4*len(early)))
 
 				time.Sleep(2 * time.Second)
 				l.kill()

@@ -248,9 +248,9 @@ func (r *round) resetsSince(f *fork) map[bucket.ID][]uint64 {
 }
 
 // repeatsSince returns the numbered operations that were applied since fork f.
-func (r *round) repeatsSince(f *fork) map[uint64]table.Repeat {
+func (h history) repeatsSince(f *fork) map[uint64]table.Repeat {
 	repeats := make(map[uint64]table.Repeat)
-	for _, since := range r.forks[slices.Index(r.forks, f):] {
+	for _, since := range h.forks[slices.Index(h.forks, f):] {
 		for _, n := range since.notes {
 			if n.kind == noteRepeat {
 				repeats[n.number] = n.Repeat

@@ -31,6 +31,7 @@ type correctRequest struct {
 	Age        time.Duration // of the takeover
 	Correction table.Correction
 	Descent    ownership.Settlement // from the takeover; older releases leave it zero
+	Operations *operations          `json:",omitempty"` // instead of a correction; older releases ignore it
 
 	began time.Time // of the takeover
 }
@@ -40,6 +41,15 @@ type outbox struct {
 	abandoned []remains                // whose corrections are not computed yet
 	queues    map[int][]correctRequest // by partition, in order; only the goroutine of Run uses it
 	seq       uint64
+}
+
+// add queues a request with usage since the takeover f.
+func (o *outbox) add(f *fork, r correctRequest) {
+	o.seq++
+	r.Seq = o.seq
+	r.Descent = f.descent()
+	r.began = f.Began
+	o.queues[r.Partition] = append(o.queues[r.Partition], r)
 }
 
 // resets records when keys were last reset.
@@ -76,6 +86,17 @@ func (r *resets) filter(c *table.Correction, takeover time.Time) (keys []table.K
 	return keys
 }
 
+// since returns, by key, the tags of the limits that were reset after a takeover.
+func (r *resets) since(takeover time.Time) map[bucket.ID][]uint64 {
+	tags := make(map[bucket.ID][]uint64)
+	for key, at := range r.at {
+		if at.After(takeover) {
+			tags[key.id] = append(tags[key.id], key.tag)
+		}
+	}
+	return tags
+}
+
 func (r *resets) sweep(now, oldest time.Time) {
 	if now.Sub(r.swept) > time.Minute {
 		r.swept = now
@@ -105,13 +126,19 @@ func (m *Merger) enqueue(last remains) error {
 		return err
 	}
 	d := table.Divergence{Before: f.included(), After: last.batches, OwnerLost: true}
-	corrections, err := m.cfg.Owned.Diff(d, m.cfg.Now(), time.Now())
-	o, part := &m.outbox, last.Partition
+	now, wall := m.cfg.Now(), time.Now()
+	corrections, err := m.cfg.Owned.Diff(d, now, wall)
+	if err != nil {
+		return err
+	}
+	d.Repeats = h.repeatsSince(f)
+	pieces, err := m.cfg.Owned.Operations(d, now, wall)
+	for _, piece := range pieces {
+		m.outbox.add(f, correctRequest{Partition: last.Partition, Operations: encodeOperations(piece, f.Began)})
+	}
 	for _, c := range corrections {
 		for c.Keys = range slices.Chunk(c.Keys, maxKeys) {
-			o.seq++
-			r := correctRequest{Partition: part, Seq: o.seq, Correction: c, Descent: f.descent(), began: f.Began}
-			o.queues[part] = append(o.queues[part], r)
+			m.outbox.add(f, correctRequest{Partition: last.Partition, Correction: c})
 		}
 	}
 	return err
@@ -190,6 +217,18 @@ func (m *Merger) serveCorrect(from transport.Hello, r correctRequest) (bool, err
 	debtor := "merge " + cluster.ProcessName(from.ID, from.Boot)
 	takeover := time.Now().Add(-r.Age)
 	if !m.cfg.Owned.Ledgers[r.Partition].Bills.Apply(debtor, r.Seq) {
+		return true, nil
+	}
+	if r.Operations != nil {
+		d := r.Operations.decode(takeover)
+		replayed, err := m.cfg.Owned.Reconcile(r.Partition, d, m.resets.since(takeover), m.cfg.Now(), time.Now())
+		if err != nil {
+			m.cfg.Logger.Warn("reservations from a side without a quorum could not be merged, and may count twice",
+				"partition", r.Partition, "error", err)
+		}
+		for number, repeat := range replayed {
+			m.note(r.Partition, note{kind: noteRepeat, number: number, Repeat: repeat})
+		}
 		return true, nil
 	}
 	c.Keys = m.resets.filter(&c, takeover)
