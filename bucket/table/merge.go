@@ -15,7 +15,7 @@ import (
 // Diff computes this difference, and Correct applies it.
 
 // SnapshotDurable returns the durable groups of a partition and their reservations, for Diff. It
-// returns nil if there are no durable groups. wall is the wall time of now.
+// returns nil if there are neither. wall is the wall time of now.
 func (t *Table) SnapshotDurable(part int, now bucket.Instant, wall time.Time) []Batch {
 	if !t.limits.Durable() {
 		return nil
@@ -25,9 +25,6 @@ func (t *Table) SnapshotDurable(part int, now bucket.Instant, wall time.Time) []
 
 func (t *Table) snapshotDurable(part int, ids []bucket.ID, now bucket.Instant, wall time.Time) []Batch {
 	groups, _, count := t.ExportDurable(part, ids, now, nil, math.MaxInt)
-	if count == 0 {
-		return nil
-	}
 	p := &t.parts[part]
 	p.mu.Lock()
 	ids = slices.DeleteFunc(ids, func(id bucket.ID) bool {
@@ -38,6 +35,9 @@ func (t *Table) snapshotDurable(part int, ids []bucket.ID, now bucket.Instant, w
 		return b != nil && !b.isDurable()
 	})
 	p.mu.Unlock()
+	if count == 0 && len(ids) == 0 { // a cancellation may leave a number without a group
+		return nil
+	}
 	reservations, _ := t.Export(part, ids, now, nil, math.MaxInt)
 	return []Batch{{part, wall, slices.Clone(groups)}, {part, wall, reservations}}
 }

@@ -108,3 +108,15 @@ func TestReconcile(t *testing.T) {
 		})
 	}
 }
+
+// TestSnapshotHasCancellations: the other side needs them, even if this side has no usage in the partition.
+func TestSnapshotHasCancellations(t *testing.T) {
+	o := newOwners(t)
+	g := o.group(bucket.Limit{Algorithm: bucket.FixedWindow, Count: 100, Per: 24 * time.Hour, Burst: 100, Tag: 1})
+	o.book(o.former, g, booking.Settle, 1, 0)
+	wall := time.Unix(3600, 0)
+	pieces, err := o.former.Operations(Divergence{After: o.former.SnapshotDurable(0, mergeNow, wall)}, mergeNow, wall)
+	if err != nil || len(pieces) != 1 {
+		t.Errorf("got %d pieces and %v, want 1", len(pieces), err)
+	}
+}

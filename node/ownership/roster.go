@@ -49,7 +49,12 @@ const resumedIncarnation = 1
 
 // resume installs the former membership as the list.
 func (m *Machine) resume(now bucket.Instant) {
-	m.setList(now, resumedList(m.cfg.Former).withLineage(lineage{}, electorate{list: resumedList(m.cfg.Apart)}))
+	var lin lineage
+	// The list of a minority must not merge with that of the other side, or no side would yield and send its usage.
+	if len(m.cfg.Apart) > 0 {
+		lin.id = Ballot{resumedIncarnation, slices.Min(m.cfg.Former)} // the same at each member
+	}
+	m.setList(now, resumedList(m.cfg.Former).withLineage(lin, electorate{list: resumedList(m.cfg.Apart)}))
 	m.finishRecovery(now)
 }
 

@@ -128,3 +128,60 @@ func TestQuorumRestartsAfterTakeover(t *testing.T) {
 		l.wantUsed("n1", "open", 107)
 	})
 }
+
+// TestMinorityRestartsAfterTakeover: it continues from its disks, which have usage that only it knows.
+func TestMinorityRestartsAfterTakeover(t *testing.T) {
+	machine.Heavy(t)
+	machine.SkipRace(t)
+	leave := func(l *lives, names ...string) {
+		if err := l.get(names[0]).Leave(l.t.Context()); err != nil {
+			l.t.Error(err)
+		}
+		l.crash(names[0])
+	}
+	for name, c := range map[string]struct {
+		nodes           int
+		side, restarted []string
+		stop            func(*lives, ...string)
+	}{
+		"one stops":          {3, []string{"n3"}, []string{"n3"}, (*lives).stopCutOff},
+		"one crashes":        {3, []string{"n3"}, []string{"n3"}, (*lives).crashNow},
+		"one of two stops":   {5, []string{"n4", "n5"}, []string{"n5"}, leave},
+		"one of two crashes": {5, []string{"n4", "n5"}, []string{"n5"}, (*lives).crashNow},
+		"two crash":          {5, []string{"n4", "n5"}, []string{"n4", "n5"}, (*lives).crashNow},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l := newQuotasAt(t, 1, fiveNodes[:c.nodes], func(c *node.Config) { c.Heal = quotaHeal })
+				l.expect = 0
+				l.reserveAll(true, time.Hour)("n1", 300) // so that a double refund shows
+				settle := l.reserveAll(true, time.Hour)
+				time.Sleep(2 * time.Second)
+				heal := l.cut(c.side...)
+				time.Sleep(2 * quotaHeal)
+				l.useAll("n1", "open", 1)
+				l.useAll(c.side[0], "open", 2)
+				settle(c.side[0], 4)
+				time.Sleep(2 * time.Second)
+				c.stop(l, c.restarted...)
+				var starting sync.WaitGroup
+				for _, name := range c.restarted {
+					starting.Go(func() { l.start(name) })
+				}
+				time.Sleep(time.Second)
+				l.cut(c.side...) // so that gossip does not show the other side to the new processes
+				time.Sleep(2 * quotaHeal)
+				l.useAll(c.side[0], "open", 4)
+				if d := l.ask(c.side[0], "closed", "k0", 1); d.Allowed {
+					t.Errorf("a limit that fails closed admits without a quorum: %+v", d)
+				}
+				time.Sleep(2 * time.Second)
+				heal()
+				starting.Wait()
+				time.Sleep(15 * time.Second)
+				l.wantUsed("n1", "open", 107)
+				l.wantUsed("n1", "llm", 304)
+			})
+		})
+	}
+}

@@ -69,6 +69,7 @@ func (m *Merger) Marked(part int, completeUntil time.Time) {
 	isTakeover := func(f *fork) bool { return f.Minority && f.Claim == claim && f.Began.After(completeUntil) }
 	if n := len(h.forks); n == 0 || !isTakeover(h.forks[n-1]) {
 		f := &fork{Claim: claim, Began: time.Now(), Line: m.machine.Line(), Floor: h.latest}
+		f.Kept = m.machine.Apart() != nil
 		f.Known = version{ownership.Copy{Partition: part, Claim: claim, Seq: finalSeq}, f.Line, completeUntil}
 		f.base = m.snapshot(m.cfg.Owned, part)
 		h.latest = cmp.Or(h.latest, f.Began)

@@ -38,6 +38,7 @@ type fork struct {
 	Began    time.Time
 	Line     uint64
 	Minority bool     `json:",omitzero"` // this side of a network partition continued without a quorum
+	Kept     bool     `json:",omitzero"` // the same, but it had the owner, so this is no takeover
 	Founding bool     `json:",omitzero"` // no owner was lost
 	Lost     string   `json:",omitzero"` // the former owner, if known
 	Holders  []string `json:",omitzero"` // the former owner and its successor, as far as they are known

@@ -10,7 +10,8 @@ import (
 // The usage of a side that yields must reach the other side in exactly one way: as corrections if it has taken the
 // partition over, and otherwise as remains. Terms cannot tell which, because they restart with all nodes of a side.
 
-// departure returns the first takeover or founding of a line without a quorum, or nil.
+// departure returns the first takeover or founding of a line without a quorum, or nil. A side that restarts
+// continues in a new line, but keeps its departure.
 func (h history) departure(line uint64) *fork {
 	i := slices.IndexFunc(h.forks, func(f *fork) bool {
 		// Unless it is provisional, the other side reads a founder's usage from its disk.
@@ -19,7 +20,15 @@ func (h history) departure(line uint64) *fork {
 	if i < 0 {
 		return nil
 	}
+	for i > 0 && h.provisional != 0 && h.forks[i-1].isBeforeRestartOfMinority() {
+		i--
+	}
 	return h.forks[i]
+}
+
+// isBeforeRestartOfMinority reports whether the side of f has restarted, and has waited for the other's disks all along.
+func (f *fork) isBeforeRestartOfMinority() bool {
+	return (f.Minority || f.Kept) && f.Restored && !f.Settled
 }
 
 // descent returns the record that a state descends from the side of f. The ledger keeps it after f is dropped.
@@ -30,7 +39,7 @@ func (f *fork) descent() ownership.Settlement {
 // descents returns the records that make a partition ignore corrections whose usage it already has.
 func descents(forks ...*fork) (records []ownership.Settlement) {
 	for _, f := range forks {
-		if f.Minority {
+		if f.Minority || f.Kept {
 			records = append(records, f.descent())
 		}
 	}
@@ -46,6 +55,10 @@ func (q *query) wantsFromOtherSide(r *remains) bool {
 	}
 	// The asker has begun from disks, perhaps with new terms, while this side has kept its owner.
 	if q.Known.Claim.Owner == "" && r.Seq == finalSeq && h.provisional != 0 {
+		return true
+	}
+	// Handoffs within that side have raised the term.
+	if anchor := h.anchor(); anchor != nil && anchor.Kept && anchor.Line == r.Line && anchor.Claim.Term < q.Claim.Term {
 		return true
 	}
 	return r.Claim.Term < q.Claim.Term
