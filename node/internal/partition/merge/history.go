@@ -39,6 +39,7 @@ type fork struct {
 	Line     uint64
 	Minority bool     `json:",omitzero"` // this side of a network partition continued without a quorum
 	Kept     bool     `json:",omitzero"` // the same, but it had the owner, so this is no takeover
+	Resumed  bool     `json:",omitzero"` // the node has restarted on such a side, and has had no quorum since
 	Founding bool     `json:",omitzero"` // no owner was lost
 	Lost     string   `json:",omitzero"` // the former owner, if known
 	Holders  []string `json:",omitzero"` // the former owner and its successor, as far as they are known

@@ -39,7 +39,7 @@ func newOwner(t *testing.T) (*Merger, *strings.Builder) {
 	m.Enable(ownership.New(ownership.Config{
 		Self: ownership.Member{ID: "a", Incarnation: 1}, Partitions: 1, Expect: 1, JoinTimeout: time.Second,
 		Forget: time.Hour, Place: func([]string) []uint16 { return []uint16{0} },
-	}, timer.Now()))
+	}, timer.Now()), ownership.Roster{})
 	for range 200 {
 		time.Sleep(10 * time.Millisecond)
 		m.machine.Tick(timer.Now())

@@ -109,6 +109,7 @@ func (m *Merger) Renewed() {
 	if m.machine.Line() == m.line {
 		return
 	}
+	m.resumed = false
 	clear(m.resets.at) // they are part of this side's last states
 	for _, part := range m.shut {
 		if all := m.parts[part].remains; len(all) > 0 && all[len(all)-1].Seq == finalSeq && all[len(all)-1].Line == m.line {

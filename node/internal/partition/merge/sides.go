@@ -20,16 +20,16 @@ func (h history) departure(line uint64) *fork {
 	if i < 0 {
 		return nil
 	}
-	for i > 0 && h.provisional != 0 && h.forks[i-1].isBeforeRestartOfMinority() {
-		i--
+	// Without Resumed, the earlier forks may be from a former network partition, whose usage was sent.
+	for i > 0 && h.provisional != 0 && h.forks[i].Resumed && h.forks[i-1].isRestoredMinority() {
+		former := h.forks[i-1].Line
+		i = slices.IndexFunc(h.forks, func(f *fork) bool { return f.Line == former && f.isRestoredMinority() })
 	}
 	return h.forks[i]
 }
 
-// isBeforeRestartOfMinority reports whether the side of f has restarted, and has waited for the other's disks all along.
-func (f *fork) isBeforeRestartOfMinority() bool {
-	return (f.Minority || f.Kept) && f.Restored && !f.Settled
-}
+// isRestoredMinority reports whether f was read from the disk of a side that still waited for the other.
+func (f *fork) isRestoredMinority() bool { return (f.Minority || f.Kept) && f.Restored && !f.Settled }
 
 // descent returns the record that a state descends from the side of f. The ledger keeps it after f is dropped.
 func (f *fork) descent() ownership.Settlement {

@@ -21,6 +21,7 @@ func (m *Merger) TakeOver(a *ownership.Mint, move func()) {
 		Claim: a.Claim, Began: time.Now(), Line: m.machine.Line(), Minority: m.machine.Apart() != nil,
 		Founding: a.Founding, Lost: a.Lost.ID, Known: p.replica, Waiting: make(map[string]bool),
 	}
+	f.Resumed = f.Minority && m.resumed
 	m.RetireReplica(a.Partition, a.Claim)
 	move()
 	if f.Minority {
