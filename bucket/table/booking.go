@@ -19,6 +19,9 @@ type Booked struct {
 	Gone bool
 	// Aliased reports that nothing was done, because the request is known by its alias.
 	Aliased bool
+	// Merged reports that an open reservation was settled without a change to its durable limits, because a merge
+	// has added that settlement.
+	Merged bool
 	// Has is what a repeated reservation has already booked of each limit. If Aliased is set, it lists
 	// all of them as other limits.
 	Has booking.Amounts
@@ -64,7 +67,9 @@ func (t *Table) bookWith(
 		return a, cmp.Or(p.checkOverride(id, g), ErrFull)
 	}
 	if r.Verb != booking.Drop && !r.InFlight && bs.wasMerged(id, g, r.Number, now) {
-		cost, perLimit = g.unmerged(bs.find(r.Number, now), cost, perLimit)
+		b := bs.find(r.Number, now)
+		a.Merged = b != nil && r.Verb == booking.Settle
+		cost, perLimit = g.unmerged(b, cost, perLimit)
 		if r.Verb == booking.Ask && r.Paid == nil {
 			return bs.reserveMerged(id, g, now, *r, cost, perLimit)
 		}

@@ -184,3 +184,23 @@ func TestMergeTotals(t *testing.T) {
 		}
 	}
 }
+
+// TestMergedSettlementIsReported: it has charged nothing, so its cost must not become a Repeat.
+func TestMergedSettlementIsReported(t *testing.T) {
+	o := newOwners(t)
+	g := o.group(bucket.Limit{Algorithm: bucket.FixedWindow, Count: 1000, Per: 24 * time.Hour, Burst: 1000, Tag: 1})
+	for number, isMerged := range map[uint64]bool{1: true, 2: false} {
+		r := booking.Request{Verb: booking.Ask, State: booking.Begun, Number: number, Valid: time.Minute}
+		if _, err := o.heir.Book(0, mergeKey, g, mergeNow, &r, 100); err != nil {
+			t.Fatal(err)
+		}
+		if isMerged {
+			o.book(o.former, g, booking.Settle, number, 1)
+			o.merge()
+		}
+		r.Verb = booking.Settle
+		if b, err := o.heir.Book(0, mergeKey, g, mergeNow, &r, 1); err != nil || b.Merged != isMerged {
+			t.Errorf("got %+v and %v, want Merged to be %v", b, err, isMerged)
+		}
+	}
+}
