@@ -155,32 +155,34 @@ func TestMinorityRestartsAfterTakeover(t *testing.T) {
 				l := newQuotasAt(t, 1, fiveNodes[:c.nodes], func(c *node.Config) { c.Heal = quotaHeal })
 				l.expect = 0
 				l.reserveAll(true, time.Hour)("n1", 300) // so that a double refund shows
-				settle := l.reserveAll(true, time.Hour)
-				time.Sleep(2 * time.Second)
-				heal := l.cut(c.side...)
-				time.Sleep(2 * quotaHeal)
-				l.useAll("n1", "open", 1)
-				l.useAll(c.side[0], "open", 2)
-				settle(c.side[0], 4)
-				time.Sleep(2 * time.Second)
-				c.stop(l, c.restarted...)
-				var starting sync.WaitGroup
-				for _, name := range c.restarted {
-					starting.Go(func() { l.start(name) })
+				for cuts := range int64(2) {             // the forks of the first cut are still there at the second
+					settle := l.reserveAll(true, time.Hour)
+					time.Sleep(2 * time.Second)
+					heal := l.cut(c.side...)
+					time.Sleep(2 * quotaHeal)
+					l.useAll("n1", "open", 1)
+					l.useAll(c.side[0], "open", 2)
+					settle(c.side[0], 4)
+					time.Sleep(2 * time.Second)
+					c.stop(l, c.restarted...)
+					var starting sync.WaitGroup
+					for _, name := range c.restarted {
+						starting.Go(func() { l.start(name) })
+					}
+					time.Sleep(time.Second)
+					l.cut(c.side...) // so that gossip does not show the other side to the new processes
+					time.Sleep(2 * quotaHeal)
+					l.useAll(c.side[0], "open", 4)
+					if d := l.ask(c.side[0], "closed", "k0", 1); d.Allowed {
+						t.Errorf("a limit that fails closed admits without a quorum: %+v", d)
+					}
+					time.Sleep(2 * time.Second)
+					heal()
+					starting.Wait()
+					time.Sleep(15 * time.Second)
+					l.wantUsed("n1", "open", 107+7*cuts)
+					l.wantUsed("n1", "llm", 304+4*cuts)
 				}
-				time.Sleep(time.Second)
-				l.cut(c.side...) // so that gossip does not show the other side to the new processes
-				time.Sleep(2 * quotaHeal)
-				l.useAll(c.side[0], "open", 4)
-				if d := l.ask(c.side[0], "closed", "k0", 1); d.Allowed {
-					t.Errorf("a limit that fails closed admits without a quorum: %+v", d)
-				}
-				time.Sleep(2 * time.Second)
-				heal()
-				starting.Wait()
-				time.Sleep(15 * time.Second)
-				l.wantUsed("n1", "open", 107)
-				l.wantUsed("n1", "llm", 304)
 			})
 		})
 	}

@@ -13,19 +13,33 @@ import (
 // departure returns the first takeover or founding of a line without a quorum, or nil. A side that restarts
 // continues in a new line, but keeps its departure.
 func (h history) departure(line uint64) *fork {
-	i := slices.IndexFunc(h.forks, func(f *fork) bool {
+	i := firstOfLine(h.forks, line, func(f *fork) bool {
 		// Unless it is provisional, the other side reads a founder's usage from its disk.
-		return f.Minority && f.Line == line && (!f.Founding || h.provisional != 0)
+		return f.Minority && (!f.Founding || h.provisional != 0)
 	})
 	if i < 0 {
 		return nil
 	}
 	// Without Resumed, the earlier forks may be from a former network partition, whose usage was sent.
 	for i > 0 && h.provisional != 0 && h.forks[i].Resumed && h.forks[i-1].isRestoredMinority() {
-		former := h.forks[i-1].Line
-		i = slices.IndexFunc(h.forks, func(f *fork) bool { return f.Line == former && f.isRestoredMinority() })
+		i = firstOfLine(h.forks[:i], h.forks[i-1].Line, (*fork).isRestoredMinority)
 	}
 	return h.forks[i]
+}
+
+// firstOfLine returns the index of the first fork of a line that matches, or -1.
+func firstOfLine(forks []*fork, line uint64, matches func(*fork) bool) int {
+	first := -1
+	for i, f := range slices.Backward(forks) {
+		// The same members resume in the same line each time. The usage of a former time would be sent again.
+		if f.Line != line && first >= 0 && forks[first].Resumed {
+			break
+		}
+		if f.Line == line && matches(f) {
+			first = i
+		}
+	}
+	return first
 }
 
 // isRestoredMinority reports whether f was read from the disk of a side that still waited for the other.
