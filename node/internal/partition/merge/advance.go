@@ -31,10 +31,12 @@ type round struct {
 	now   bucket.Instant
 	bills []ownership.Settlement // to be applied: those of merged states, and cleared marks
 	err   error
+
+	applied *Bills // of the partition
 }
 
 func (m *Merger) newRound(part int, h history) round {
-	return round{history: h, table: m.cfg.Owned.Table, part: part, now: m.cfg.Now()}
+	return round{history: h, table: m.cfg.Owned.Table, part: part, now: m.cfg.Now(), applied: &m.cfg.Owned.Ledgers[part].Bills}
 }
 
 // advance merges the answers of other nodes into a partition. If the partition has moved or its
@@ -89,8 +91,13 @@ func (r *round) answer(i int, answers []answer) {
 		if v.AsOf.After(f.Began) && f.hasLeft(h) {
 			continue
 		}
+		// That side has merged a state from after this takeover, so it would add the partition's own usage.
+		if slices.ContainsFunc(h.forks, r.since(f).has) {
+			continue
+		}
 		r.err, complete = errors.Join(r.err, err), isPredecessor
-		r.rebase(f, state{version: v, batches: WithWallTimes(a.Memory, a.received), bills: a.Bills, history: h})
+		s := state{version: v, batches: WithWallTimes(a.Memory, a.received), bills: a.Bills, history: h}
+		r.rebase(f, s.untilDeparture(f, *r.applied))
 	}
 	disks := make(map[string][]table.Batch)
 	states := make(map[string][]table.Batch)

@@ -56,12 +56,17 @@ func (m *Merger) makeProvisional(part int, h *history, f *fork) {
 
 // Marked reports that an open partition waits for disks. It was complete until the given time. The lock is held.
 func (m *Merger) Marked(part int, completeUntil time.Time) {
-	if !m.cfg.Labels() || m.outline(part).provisional != 0 {
+	if !m.cfg.Labels() {
+		return
+	}
+	// A partition that has waited since before the loss of quorum still needs a departure.
+	isApart := m.machine.Apart() != nil
+	if h := m.outline(part); h.provisional != 0 && (!isApart || h.departure(m.machine.Line()) != nil) {
 		return
 	}
 	h := m.load(part)
 	// Forks from before cluster version 4 are already waiting for these disks.
-	if slices.ContainsFunc(h.forks, (*fork).isHeld) {
+	if h.provisional == 0 && slices.ContainsFunc(h.forks, (*fork).isHeld) {
 		return
 	}
 	claim := m.parts[part].claim
@@ -69,9 +74,10 @@ func (m *Merger) Marked(part int, completeUntil time.Time) {
 	isTakeover := func(f *fork) bool { return f.Minority && f.Claim == claim && f.Began.After(completeUntil) }
 	if n := len(h.forks); n == 0 || !isTakeover(h.forks[n-1]) {
 		f := &fork{Claim: claim, Began: time.Now(), Line: m.machine.Line(), Floor: h.latest}
-		f.Kept = m.machine.Apart() != nil
+		f.Kept = isApart
 		f.Known = version{ownership.Copy{Partition: part, Claim: claim, Seq: finalSeq}, f.Line, completeUntil}
 		f.base = m.snapshot(m.cfg.Owned, part)
+		m.applyMarks(part, descents(f))
 		h.latest = cmp.Or(h.latest, f.Began)
 		h.forks = append(h.forks, f)
 	}
@@ -188,12 +194,18 @@ func (r *round) takeState(disks DiskState) {
 		return
 	}
 	// After a further takeover, s may descend from its base, and have the provisional usage until then already.
-	if later := r.forks[slices.Index(r.forks, anchor)+1:]; len(later) > 0 && s.AsOf.After(anchor.Began) {
+	// That is not so for the forks within a minority, which writes no complete state.
+	isWithin := func(f *fork) bool { return f.Resumed || f.Kept || f.Minority && f.Line == anchor.Line }
+	later := slices.DeleteFunc(slices.Clone(r.since(anchor).forks[1:]), isWithin)
+	if len(later) > 0 && s.AsOf.After(anchor.Began) {
 		for len(later) > 1 && !later[0].Began.After(s.AsOf) {
 			later = later[1:]
 		}
 		anchor.amended = later[0].included()
 		anchor.Amended = true
+		// If s lacks that usage, corrections are still to bring it.
+		undone := r.forks[slices.Index(r.forks, anchor):slices.Index(r.forks, later[0])]
+		*r.applied = r.applied.without(descents(undone...))
 	}
 	s.Copy = anchor.Known.Copy
 	s.Line = anchor.Known.Line
@@ -224,9 +236,11 @@ func (f *fork) wasHandedOff() bool { return f.Lost != "" && f.Lost != f.Known.Cl
 
 // rebase is replace for a state with any label.
 func (r *round) rebase(f *fork, s state) {
-	// s may descend from f itself. Its copy of f would then be given the base of f, and add it again.
-	if i := slices.IndexFunc(s.forks, f.is); i >= 0 {
-		s.history = s.without(i)
+	// s may descend from f or a later fork. Its copy of that fork would then add the base again.
+	for _, own := range r.since(f).forks {
+		if i := slices.IndexFunc(s.forks, own.is); i >= 0 {
+			s.history = s.without(i)
+		}
 	}
 	i := slices.Index(r.forks, f)
 	former := state{version: f.Known, batches: f.included()}

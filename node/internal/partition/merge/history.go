@@ -81,6 +81,12 @@ func (f *fork) included() []table.Batch {
 // is reports whether two forks are of the same takeover.
 func (f *fork) is(other *fork) bool { return f.Claim == other.Claim && f.Began.Equal(other.Began) }
 
+// has reports whether h has a copy of f.
+func (h history) has(f *fork) bool { return slices.ContainsFunc(h.forks, f.is) }
+
+// since returns the forks from f on.
+func (h history) since(f *fork) history { return history{forks: h.forks[slices.Index(h.forks, f):]} }
+
 // compact drops expired and finished forks. A fork that waits for nobody stays while others wait:
 // earlier forks need its notes, and later ones may fall back to its base.
 func (h history) compact(now time.Time) history {

@@ -15,7 +15,7 @@ import (
 
 // After a network partition that outlasted Heal, one side yields and drops its partitions. The other
 // side has no forks for the partitions that it has owned all along. So the yielding side sends the
-// difference between its last states and the bases of its own takeovers. These corrections are
+// difference between its last states and the bases of its departures (sides.go). These corrections are
 // numbered like bills.
 
 const (
@@ -119,7 +119,7 @@ func (m *Merger) Renewed() {
 	m.due.Send()
 }
 
-// enqueue queues the difference between a last state and the base of its first takeover without a quorum.
+// enqueue queues the difference between a last state and the base of its departure.
 func (m *Merger) enqueue(last remains) error {
 	h, err := last.ledger.Log.history()
 	f := h.departure(last.Line)
@@ -200,7 +200,7 @@ func (m *Merger) send(ctx context.Context, owner string, r correctRequest) (appl
 }
 
 // serveCorrect answers a transport.MergeUsage call. The reply is true if the request is applied, now or
-// before, and false if this node does not decide for the partition.
+// before, and false if the sender must repeat it.
 func (m *Merger) serveCorrect(from transport.Hello, r correctRequest) (bool, error) {
 	if m.machine == nil {
 		return false, errFixed
@@ -212,7 +212,14 @@ func (m *Merger) serveCorrect(from transport.Hello, r correctRequest) (bool, err
 	}
 	// The partition has this usage from a disk or a replica of the sender's side.
 	if m.cfg.Owned.Ledgers[r.Partition].Bills.has(r.Descent.Debtor, r.Descent.Seq) {
-		return true, nil
+		// If this side may yield without passing that usage on, the sender must keep it.
+		return m.outline(r.Partition).passesOn(r.Descent, m.machine.Line()), nil
+	}
+	// A refund stops at zero, so the sender's usage from before its departure must come first.
+	for _, f := range m.waits(r.Partition) {
+		if _, isWaiting := f.Waiting[from.ID]; isWaiting {
+			return false, nil
+		}
 	}
 	c := r.Correction
 	debtor := "merge " + cluster.ProcessName(from.ID, from.Boot)

@@ -3,17 +3,24 @@ package merge
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/drossel-dev/drossel/node/ownership"
 )
 
-// The usage of a side that yields must reach the other side in exactly one way: as corrections if it has taken the
-// partition over, and otherwise as remains. Terms cannot tell which, because they restart with all nodes of a side.
+// The usage of a side that yields must reach the other side in exactly one way: as remains until its departure, and
+// as corrections from then on. Terms cannot tell which, because they restart with all nodes of a side.
 
-// departure returns the first takeover or founding of a line without a quorum, or nil. A side that restarts
-// continues in a new line, but keeps its departure.
+// departure returns the fork from which a line has continued without a quorum, or nil. A side that restarts or
+// shrinks continues in a new line, but keeps its departure.
 func (h history) departure(line uint64) *fork {
+	if n := len(h.forks); n > 0 && h.provisional != 0 && h.forks[n-1].isApart() {
+		line = h.forks[n-1].Line
+	}
 	i := firstOfLine(h.forks, line, func(f *fork) bool {
+		if f.Kept {
+			return h.provisional != 0 && f.isApart()
+		}
 		// Unless it is provisional, the other side reads a founder's usage from its disk.
 		return f.Minority && (!f.Founding || h.provisional != 0)
 	})
@@ -42,8 +49,11 @@ func firstOfLine(forks []*fork, line uint64, matches func(*fork) bool) int {
 	return first
 }
 
+// isApart reports whether f is from a side without a quorum that still waits for the other.
+func (f *fork) isApart() bool { return (f.Minority || f.Kept) && !f.Settled }
+
 // isRestoredMinority reports whether f was read from the disk of a side that still waited for the other.
-func (f *fork) isRestoredMinority() bool { return (f.Minority || f.Kept) && f.Restored && !f.Settled }
+func (f *fork) isRestoredMinority() bool { return f.isApart() && f.Restored }
 
 // descent returns the record that a state descends from the side of f. The ledger keeps it after f is dropped.
 func (f *fork) descent() ownership.Settlement {
@@ -60,11 +70,17 @@ func descents(forks ...*fork) (records []ownership.Settlement) {
 	return records
 }
 
+// passesOn reports whether a line that yields would also deliver the usage of a side from which it descends.
+func (h history) passesOn(descent ownership.Settlement, line uint64) bool {
+	f := h.departure(line)
+	return f == nil || h.provisional == 0 || slices.Contains(descents(h.since(f).forks...), descent)
+}
+
 // wantsFromOtherSide reports whether a query takes remains of another line.
 func (q *query) wantsFromOtherSide(r *remains) bool {
 	h, _ := r.ledger.Log.history() // the asker reports the damage
 	// Corrections would add the same usage, unless the asker descends from that side.
-	if h.departure(r.Line) != nil && q.Known.Claim != r.Claim {
+	if f := h.departure(r.Line); f != nil && !f.Kept && q.Known.Claim != r.Claim {
 		return false
 	}
 	// The asker has begun from disks, perhaps with new terms, while this side has kept its owner.
@@ -76,6 +92,29 @@ func (q *query) wantsFromOtherSide(r *remains) bool {
 		return true
 	}
 	return r.Claim.Term < q.Claim.Term
+}
+
+// untilDeparture returns s without the usage that its side sends as corrections. applied are the asker's bills.
+func (s state) untilDeparture(asker *fork, applied Bills) state {
+	f := s.departure(0)
+	if f == nil || !f.Kept || f.Line == asker.Line {
+		return s
+	}
+	// The asker descends from that side, so it ignores the corrections.
+	if d := f.descent(); applied.has(d.Debtor, d.Seq) {
+		return s
+	}
+	// The corrections have expired.
+	if f.hasExpired(time.Now()) {
+		return s
+	}
+	i := slices.Index(s.forks, f)
+	s.bills = s.bills.without(descents(s.forks[i:]...))
+	s.batches = f.included()
+	s.forks = s.forks[:i+1]
+	f.notes = nil
+	f.Kept = false // or the asker would ignore the corrections after a restart
+	return s
 }
 
 // hasLeft reports whether the base is from disks, and descends from a takeover since the side of h has lost its quorum.
