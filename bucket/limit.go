@@ -191,8 +191,10 @@ const DurableWindow = time.Hour
 // window is at least DurableWindow, or the limit never refills.
 func (l Limit) IsDurable() bool { return l.Durable || l.Window() >= DurableWindow || l.NeverRefills() }
 
-// NeverRefills reports whether l is a lifetime allowance: a token bucket with a burst but no rate.
-func (l Limit) NeverRefills() bool { return l.Algorithm == TokenBucket && l.Count == 0 && l.Burst > 0 }
+// NeverRefills reports whether l is a lifetime allowance: a token bucket with a burst but no rate, or credits.
+func (l Limit) NeverRefills() bool {
+	return l.Algorithm == TokenBucket && l.Count == 0 && (l.Burst > 0 || l.IsCredit())
+}
 
 // Window returns the window that the RateLimit-Policy header reports. A month counts as 31 days and
 // a year as 366. For a token bucket it is the time to refill from empty, and for a pacer the time

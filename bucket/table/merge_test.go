@@ -204,3 +204,18 @@ func TestMergedSettlementIsReported(t *testing.T) {
 		}
 	}
 }
+
+// TestRefundOfCreditsIsExact: a side that does not know the top-ups settles against a limit without a burst.
+func TestRefundOfCreditsIsExact(t *testing.T) {
+	o := newOwners(t)
+	balance := bucket.Limit{Tag: bucket.CreditTag(1), Durable: true}
+	g := o.group(balance)
+	wall := time.Unix(3600, 0)
+	o.book(o.former, g, booking.Settle, 1, 300)
+	o.book(o.heir, g, booking.Settle, 1, 1000)
+	d := Divergence{Before: o.heir.SnapshotDurable(0, mergeNow, wall), After: o.former.SnapshotDurable(0, mergeNow, wall)}
+	corrections, err := o.heir.Diff(d, mergeNow, wall)
+	if err != nil || len(corrections) == 0 || corrections[0].Keys[0].Costs[0] != -700 {
+		t.Errorf("got %+v and %v, want a refund of 700", corrections, err)
+	}
+}
