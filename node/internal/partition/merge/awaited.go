@@ -194,7 +194,7 @@ func (r *round) takeState(disks DiskState) {
 		return
 	}
 	// After a further takeover, s may descend from its base, and have the provisional usage until then already.
-	// That is not so for the forks within a minority, which writes no complete state.
+	// Forks within a minority are excluded, because a minority writes no complete state.
 	isWithin := func(f *fork) bool { return f.Resumed || f.Kept || f.Minority && f.Line == anchor.Line }
 	later := slices.DeleteFunc(slices.Clone(r.since(anchor).forks[1:]), isWithin)
 	if len(later) > 0 && s.AsOf.After(anchor.Began) {
@@ -203,7 +203,7 @@ func (r *round) takeState(disks DiskState) {
 		}
 		anchor.amended = later[0].included()
 		anchor.Amended = true
-		// If s lacks that usage, corrections are still to bring it.
+		// Accept pending corrections for that usage again, because s may not include it.
 		undone := r.forks[slices.Index(r.forks, anchor):slices.Index(r.forks, later[0])]
 		*r.applied = r.applied.without(descents(undone...))
 	}

@@ -59,7 +59,7 @@ func (b Bills) has(debtor string, number uint64) bool {
 	})
 }
 
-// without returns a copy that lacks some records.
+// without returns a copy of b with the given records removed.
 func (b Bills) without(records []ownership.Settlement) Bills {
 	return slices.DeleteFunc(slices.Clone(b), func(s ownership.Settlement) bool { return slices.Contains(records, s) })
 }

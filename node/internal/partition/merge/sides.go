@@ -38,7 +38,7 @@ func (h history) departure(line uint64) *fork {
 func firstOfLine(forks []*fork, line uint64, matches func(*fork) bool) int {
 	first := -1
 	for i, f := range slices.Backward(forks) {
-		// The same members resume in the same line each time. The usage of a former time would be sent again.
+		// The same members always resume in the same line. Stop, or an earlier network partition would count twice.
 		if f.Line != line && first >= 0 && forks[first].Resumed {
 			break
 		}
