@@ -100,7 +100,7 @@ func (in *importer) readBooking(kind uint64) {
 		if kind == bookingDone {
 			until = min(in.Uvarint(), maxRemembered)
 		}
-		if in.Err() != nil {
+		if in.Err() != nil || in.skipsBookings {
 			return
 		}
 		in.lock(upToCeiling)
@@ -149,7 +149,7 @@ func (in *importer) readOpenBooking(limits uint64) {
 	for ; tries > 0 && in.Err() == nil; tries-- {
 		b.tries = append(b.tries, in.Uint64())
 	}
-	if in.Err() != nil {
+	if in.Err() != nil || in.skipsBookings {
 		return
 	}
 	if number == raiseMark && b.id.Hi == raiseMark {

@@ -22,12 +22,13 @@ import (
 // and all others are imported. A missing group is treated as new, so its usage and leases may be
 // admitted again.
 func (t *Table) Import(part int, blob []byte, now bucket.Instant) error {
-	return t.readBlob(part, blob, now, withinBound)
+	return t.readBlob(part, blob, importer{now: now, most: withinBound})
 }
 
-func (t *Table) readBlob(part int, blob []byte, now bucket.Instant, most overflow) error {
-	blob = withoutLabel(blob)
-	in := importer{table: t, p: &t.parts[part], now: now, most: most, reader: reader{wire.New(blob, ErrBlob)}}
+func (t *Table) readBlob(part int, blob []byte, in importer) error {
+	in.table = t
+	in.p = &t.parts[part]
+	in.reader = reader{wire.New(withoutLabel(blob), ErrBlob)}
 	defer in.release()
 	in.readHeader()
 	for in.Left() > 0 {
@@ -51,6 +52,8 @@ type importer struct {
 	most  overflow    // the most that any record may exceed the bound
 	known []limitsRef // in order of appearance
 	texts []string    // texts of overrides, in order of appearance
+
+	skipsBookings bool // a later blob replaces all reservations
 
 	inactive   *inactive // just read, for the group that follows
 	inactiveLo uint64    // the lower half of that group's ID

@@ -33,6 +33,16 @@ func (t *Table) ExportJournal(
 
 func isJournalMark(number uint64) bool { return number == continuesMark || number == replacesMark }
 
+// countReplaced returns how many batches precede the last one that replaces all reservations.
+func countReplaced(journal []Batch) int {
+	for i, b := range slices.Backward(journal) {
+		if number, ok := b.leadingNumber(); ok && number == replacesMark {
+			return i
+		}
+	}
+	return 0
+}
+
 // writeDurableBooking is writeBooking for a journal. bs may be nil.
 func (x *exporter) writeDurableBooking(bs *bookings, number uint64) {
 	if bs == nil {

@@ -156,3 +156,30 @@ func TestDiffNamesRepeatsThatWereMergedBefore(t *testing.T) {
 		t.Errorf("%+v, %v; want the number 2", all, err)
 	}
 }
+
+// A merge reads journals while its node cannot answer heartbeats.
+func TestMergeSkipsReplacedReservations(t *testing.T) {
+	const open, rewrites = 100, 50
+	owner := newJournaled(t)
+	for number := range uint64(open) {
+		owner.book(booking.Ask, booking.Begun, number+1, 2)
+	}
+	var journal []Batch
+	for range rewrites {
+		journal = append(journal, Batch{Blob: owner.write(true)})
+	}
+	owner.book(booking.Settle, 0, 1, 1)
+	journal = append(journal, Batch{Blob: owner.write(false)})
+	if got := countReplaced(journal); got != rewrites-1 {
+		t.Errorf("%d batches are replaced, want %d", got, rewrites-1)
+	}
+	snapshot, err := owner.Amend(journal, nil, 0, time.Time{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	merged := newJournaled(t).load(0, snapshot[0].Blob, snapshot[1].Blob)
+	for number := range uint64(open) {
+		merged.book(booking.Settle, 0, number+1, 1)
+	}
+	merged.wantUsed(open)
+}

@@ -194,8 +194,11 @@ func (t *Table) scratch(now bucket.Instant, wall time.Time, states ...[]Batch) (
 	}
 	s.SetWall(t.wall.Load())
 	for part, batches := range states {
-		for _, b := range batches {
-			if err := s.Load(part, b.Blob, now-bucket.Instant(max(0, wall.Sub(b.Wall)))); err != nil {
+		replaced := countReplaced(batches)
+		for i, b := range batches {
+			written := now - bucket.Instant(max(0, wall.Sub(b.Wall)))
+			in := importer{now: written, most: unbounded, skipsBookings: i < replaced}
+			if err := s.readBlob(part, b.Blob, in); err != nil {
 				s.clearAll()
 				return nil, err
 			}

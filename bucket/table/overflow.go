@@ -58,5 +58,5 @@ func (p *partition) unlock() {
 // state. Durable groups, overrides and open reservations are always stored, and other groups up to
 // the Ceiling. While the table is above its bound, it does not grow for new keys.
 func (t *Table) Load(part int, blob []byte, now bucket.Instant) error {
-	return t.readBlob(part, blob, now, unbounded)
+	return t.readBlob(part, blob, importer{now: now, most: unbounded})
 }

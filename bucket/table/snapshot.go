@@ -47,11 +47,18 @@ func (t *Table) SnapshotReservations(part int, now bucket.Instant, wall time.Tim
 
 // HasReservations reports whether b is a non-empty result of SnapshotReservations.
 func (b Batch) HasReservations() bool {
+	number, ok := b.leadingNumber()
+	return ok && !isJournalMark(number)
+}
+
+// leadingNumber returns the number of the first record, if that is a reservation or a journal mark.
+func (b Batch) leadingNumber() (number uint64, ok bool) {
 	r := wire.New(withoutLabel(b.Blob), ErrBlob)
 	r.Byte()
 	if r.Byte() == 1 {
 		r.Int63() // how long ago the owner was lost
 	}
 	kind := r.Uvarint() & (1<<kindBits - 1)
-	return r.Err() == nil && kind == blobBooking && !isJournalMark(r.Uint64())
+	ok = r.Err() == nil && kind == blobBooking
+	return r.Uint64(), ok
 }
