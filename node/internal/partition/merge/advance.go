@@ -13,6 +13,9 @@ import (
 // diskLag is how long after a change its state may be written to disk.
 const diskLag = time.Second
 
+// snapshotBatches is the length of a snapshot: one batch of groups, and one of reservations.
+const snapshotBatches = 2
+
 // A state is a partition as it was before a takeover.
 type state struct {
 	version
@@ -144,6 +147,7 @@ func (r *round) addDisks(f *fork, disks DiskState) {
 	s := state{version: f.Known, fromDisk: true, batches: slices.Concat(f.base, disks.Batches), history: disks.history}
 	s.AsOf = disks.asOf()
 	if disks.logged.IsZero() { // the earlier forks are those of the base, and what they have added stays
+		s.batches = r.finalState(s.batches)
 		corrections := r.diff(f, f.base, s)
 		f.base = s.batches
 		f.Known = s.version
@@ -166,6 +170,7 @@ func (r *round) addDisks(f *fork, disks DiskState) {
 func (r *round) replace(f *fork, s state) {
 	i := slices.Index(r.forks, f)
 	former := append(slices.Clone(r.forks[:i]), new(*f))
+	s.batches = r.finalState(s.batches)
 	r.correct(f, r.diff(f, f.included(), s), s.bills)
 	f.base = s.batches
 	f.amended = nil
@@ -198,6 +203,20 @@ func (r *round) replace(f *fork, s state) {
 			}
 		}
 	}
+}
+
+// finalState replaces a journal with a snapshot of its result. A base is written to the journals again with
+// every change of its log, so a base that was itself a journal would multiply their size.
+func (r *round) finalState(journal []table.Batch) []table.Batch {
+	if len(journal) <= snapshotBatches {
+		return journal
+	}
+	last := slices.MaxFunc(journal, func(a, b table.Batch) int { return a.Wall.Compare(b.Wall) }).Wall
+	snapshot, err := r.table.Amend(journal, nil, r.now-bucket.Instant(time.Since(last)), last)
+	if err != nil {
+		return journal // diff reports the damage
+	}
+	return snapshot
 }
 
 // hasNewerBaseThan reports whether other would accept the base of f as a newer state.

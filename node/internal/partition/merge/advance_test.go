@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/booking"
+	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node/ownership"
 )
 
@@ -54,4 +56,44 @@ func TestProvisionalBaseReplacesNoRecovery(t *testing.T) {
 			t.Errorf("%d remain, want 900; %v, %v", d.Remaining, err, r.err)
 		}
 	})
+}
+
+// The log is replicated and rewritten with each change, so its size must follow the state, not the journal.
+func TestLogDoesNotGrowWithMergedJournal(t *testing.T) {
+	const writes = 200
+	for name, isAnchor := range map[string]bool{"whole states": true, "batches since the base": false} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m, _ := newOwner(t)
+				former := m.cfg.Replicas
+				g, _ := m.cfg.Limits.Intern([]bucket.Limit{{Burst: 1000}})
+				key := bucket.ID{Lo: 1}
+				charge := func(c Copies, number uint64) {
+					r := booking.Request{Verb: booking.Settle, Number: number, Valid: time.Hour}
+					if _, err := c.Book(0, key, g, m.cfg.Now(), &r, 1); err != nil {
+						t.Fatal(err)
+					}
+				}
+				var journal []table.Batch
+				for i := range uint64(writes) {
+					charge(former, i+1)
+					blob, _, _ := former.ExportJournal(0, former.IDs(0, nil), true, m.cfg.Now(), nil, 1<<20)
+					journal = append(journal, table.Batch{Wall: time.Now(), Blob: blob})
+					time.Sleep(time.Second)
+				}
+				f := &fork{Began: time.Now(), Anchor: isAnchor}
+				r := m.newRound(0, history{latest: f.Began, forks: []*fork{f}})
+				disk := reply{Disk: WithAges(journal, time.Now())}
+				r.answer(0, []answer{{reply: disk, query: query{States: isAnchor}, node: "b", received: time.Now()}})
+
+				charge(m.cfg.Owned, 1) // a repeat
+				if d, _, err := m.cfg.Owned.Peek(0, key, g, m.cfg.Now(), 0); err != nil || r.err != nil || d.Remaining != 1000-writes {
+					t.Errorf("%d remain, want %d; %v, %v", d.Remaining, 1000-writes, err, r.err)
+				}
+				if got, state := len(r.log().data), len(journal[writes-1].Blob); got > 2*state {
+					t.Errorf("the log has %d bytes for a state of %d", got, state)
+				}
+			})
+		})
+	}
 }

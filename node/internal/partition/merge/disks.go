@@ -42,7 +42,7 @@ func labelled(batches []table.Batch) iter.Seq2[label, table.Batch] {
 		for _, b := range batches {
 			encoded := labelOf(b.Blob)
 			if IsPiece(b.Blob) {
-				_ = l.add(b.Blob) // logIn skips a malformed piece
+				l.follow(b.Blob)
 				encoded = l.Label()
 			}
 			if !yield(decodeLabel(encoded), b) {
@@ -181,7 +181,14 @@ func lastWrite(byNode map[string][]table.Batch) (last time.Time) {
 
 // logIn returns the last log among the batches of one disk, and when it was last written to.
 func logIn(batches []table.Batch) (l Log, written time.Time) {
-	for _, b := range batches {
+	var head Log
+	start := 0 // each merge rewrites the log, so most pieces are superseded
+	for i, b := range batches {
+		if head.follow(b.Blob) {
+			start = i
+		}
+	}
+	for _, b := range batches[start:] {
 		if IsPiece(b.Blob) && l.add(b.Blob) == nil {
 			written = b.Wall
 		}

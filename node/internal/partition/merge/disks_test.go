@@ -29,3 +29,23 @@ func TestCombineLeavesAwaitedBatchesToTheFork(t *testing.T) {
 		t.Errorf("combined %q, want %q", got, want)
 	}
 }
+
+func TestSupersededLogsAreNotAssembled(t *testing.T) {
+	var disk []table.Batch
+	var last Log
+	for range 1000 {
+		last = testHistory(1).log()
+		for _, piece := range last.Pieces(new(Cursor)) {
+			disk = append(disk, table.Batch{Blob: piece})
+		}
+	}
+	allocations := testing.AllocsPerRun(10, func() {
+		sections := sectionsOf(map[string][]table.Batch{"a": disk})
+		if got, _ := logIn(sections[0].byNode["a"]); got.id != last.id || !slices.Equal(got.data, last.data) {
+			t.Error("the result is not the last log")
+		}
+	})
+	if allocations > 500 {
+		t.Errorf("%.0f allocations for 1,000 logs, want far fewer than one each", allocations)
+	}
+}

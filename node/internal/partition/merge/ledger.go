@@ -103,18 +103,40 @@ func (l Log) Pieces(c *Cursor) (pieces [][]byte) {
 	return pieces
 }
 
+// readPiece returns the ID and the bytes of a piece, and their offset in the log. It copies nothing.
+func readPiece(piece []byte) (part Log, offset int64, err error) {
+	r := wire.New(piece[1:], table.ErrBlob)
+	part.id = r.Uint64()
+	offset = r.Int63()
+	part.data = r.Rest()
+	return part, offset, r.Err()
+}
+
+// follow replaces l with a blob, if that is the first piece of another log, and reports whether it was.
+// l then has the ID and the label of that log, and must not be added to.
+func (l *Log) follow(blob []byte) bool {
+	if !IsPiece(blob) {
+		return false
+	}
+	head, offset, err := readPiece(blob)
+	if err != nil || offset != 0 || head.id == l.id {
+		return false
+	}
+	*l = head
+	return true
+}
+
 // add adds a piece. Pieces may be repeated. One that does not continue the log is ignored.
 func (l *Log) add(piece []byte) error {
-	r := wire.New(piece[1:], table.ErrBlob)
-	id, offset := r.Uint64(), r.Int63()
-	if r.Err() != nil {
-		return r.Err()
+	part, offset, err := readPiece(piece)
+	if err != nil {
+		return err
 	}
-	if id != l.id && offset == 0 {
-		*l = Log{id: id}
+	if part.id != l.id && offset == 0 {
+		*l = Log{id: part.id}
 	}
-	if known := int64(len(l.data)) - offset; id == l.id && 0 <= known && known < int64(r.Left()) {
-		l.data = append(l.data, r.Rest()[known:]...)
+	if known := int64(len(l.data)) - offset; part.id == l.id && 0 <= known && known < int64(len(part.data)) {
+		l.data = append(l.data, part.data[known:]...)
 	}
 	return nil
 }
