@@ -91,5 +91,6 @@ func (m *Manager) requestedBatches(list []byte) ([]table.Batch, error) {
 	if err != nil || m.cfg.Disk == nil {
 		return nil, err
 	}
+	m.disk.extend()
 	return m.readDisk(parts)
 }

@@ -7,9 +7,11 @@ import (
 	"testing/synctest"
 	"time"
 	"weak"
+
+	"github.com/drossel-dev/drossel/transport"
 )
 
-// TestDiskCache: the cache has what is on disk and nothing else, and is emptied when it was not used for a minute.
+// TestDiskCache: the cache has what is on disk and nothing else, and is emptied a minute after the last page.
 func TestDiskCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var disk memoryDisk
@@ -41,15 +43,18 @@ func TestDiskCache(t *testing.T) {
 			t.Errorf("%d batches after %d writes failed, want 2 after 1", n, e.WriteErrors.Load())
 		}
 		disk.take()
+		if _, err := e.requestedBatches(transport.AppendParts(nil, []int{0})); err != nil {
+			t.Fatal(err)
+		}
 		time.Sleep(diskCacheTTL - writeInterval)
 		if n := cached(); n != 2 {
-			t.Errorf("%d batches within a minute of the last use, want the 2 in the cache", n)
+			t.Errorf("%d batches within a minute of the last page, want the 2 in the cache", n)
 		}
-		time.Sleep(diskCacheTTL + writeInterval)
+		time.Sleep(3 * writeInterval)
 		e.disk.mu.Lock()
 		defer e.disk.mu.Unlock()
 		if e.disk.byPartition != nil {
-			t.Error("the cache is still there a minute after its last use")
+			t.Error("the cache is still there a minute after the last page")
 		}
 	})
 }
