@@ -205,8 +205,8 @@ func (r *round) replace(f *fork, s state) {
 	}
 }
 
-// finalState replaces a journal with a snapshot of its result. A base is written to the journals again with
-// every change of its log, so a base that was itself a journal would multiply their size.
+// finalState returns a snapshot of the state at the end of a journal. Every rewrite of a log writes its bases
+// to disk again, so a base that held a whole journal would fill the disk.
 func (r *round) finalState(journal []table.Batch) []table.Batch {
 	if len(journal) <= snapshotBatches {
 		return journal

@@ -112,8 +112,8 @@ func readPiece(piece []byte) (part Log, offset int64, err error) {
 	return part, offset, r.Err()
 }
 
-// follow replaces l with a blob, if that is the first piece of another log, and reports whether it was.
-// l then has the ID and the label of that log, and must not be added to.
+// follow reports whether blob is the first piece of a different log. If so, it sets l to that piece, which has
+// the log's ID and label. l then shares the blob's bytes, so do not call add on it.
 func (l *Log) follow(blob []byte) bool {
 	if !IsPiece(blob) {
 		return false
