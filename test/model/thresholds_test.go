@@ -254,3 +254,15 @@ func TestLoweredQuotaNotifiesWithTheNextRequest(t *testing.T) {
 			reserveTen, reserve{Label: 2, User: "ann", Tokens: 3}, settle{Of: 2, Tokens: 3}, lower, tokens(1))
 	})
 }
+
+// The open reservation keeps the key on the watch list, and the later requests are far from the new thresholds.
+func TestUpgradeEndsTheThresholdsOfTheFormerTier(t *testing.T) {
+	config := withProTier(userPolicy(tokenQuota("a", 10)), "300/month")
+	t.Run("check", func(t *testing.T) {
+		replayNotifying(t, config, reserveTen, check{User: "ann", Tier: "pro", Tokens: 13})
+	})
+	t.Run("settlement", func(t *testing.T) {
+		replayNotifying(t, config,
+			reserveTen, reserve{Label: 2, User: "ann", Tier: "pro", Tokens: 8}, settle{Of: 2, Tokens: 13})
+	})
+}
