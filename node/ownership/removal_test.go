@@ -78,3 +78,42 @@ func TestLeaveBesideStalledMembers(t *testing.T) {
 		}
 	}
 }
+
+// The members that stay receive all partitions at once, so this is when they are likely to stall.
+func TestScaleDownOutlastsStalledSuccessors(t *testing.T) {
+	machine.Heavy(t)
+	for _, stall := range []time.Duration{sec, 2 * sec, 4 * sec, 7 * sec} {
+		for _, size := range []int{3, 4, 10} {
+			w := nursery(uint64(stall))
+			w.cfg.forget = time.Hour
+			w.cfg.settle = sec
+			w.gather(size)
+			w.heal()
+			w.run(sec)
+			w.pause(name(0), stall)
+			w.pause(name(1), stall)
+			for i := 2; i < size; i++ {
+				w.leave(name(i))
+			}
+			w.run(stall + 5*sec)
+			if !w.runUntil(10*sec, func() bool { return w.unsettled() == "" }) {
+				t.Errorf("%d members, a stall of %v: %s", size, stall, w.unsettled())
+			}
+			w.sound(t)
+		}
+	}
+}
+
+func TestLeaveEndsWithoutCrashedSuccessors(t *testing.T) {
+	w := nursery(1)
+	w.cfg.forget = time.Hour
+	w.gather(3)
+	w.heal()
+	w.run(sec)
+	w.crash(name(0))
+	w.crash(name(1))
+	w.leave(name(2))
+	if !w.runUntil(9*sec, func() bool { return !w.hosts[name(2)].alive }) {
+		t.Error("the last member still waits for a successor")
+	}
+}
