@@ -24,6 +24,7 @@
 //	incomplete.go  limits that fail closed admit nothing while the state of a partition is missing
 //	memory.go      the memory budget of logs and remains
 //	receipts.go    how a node learns that owners no longer need its remains and its disk
+//	drain.go       a node that has left waits for those receipts
 //
 // DESIGN.md has the reasons and invariants.
 //

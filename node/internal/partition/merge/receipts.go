@@ -72,6 +72,9 @@ func (m *Merger) serveReceipts(from transport.Hello, line uint64) ([]Receipt, er
 	if m.machine.Line() != line {
 		return receipts, nil
 	}
+	if !m.machine.List().Has(from.ID) {
+		m.departed.add(from.ID)
+	}
 	awaitsAsker := func(f *fork) bool {
 		_, waits := f.Waiting[from.ID]
 		return waits

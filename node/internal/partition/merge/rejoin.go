@@ -41,6 +41,7 @@ type outbox struct {
 	abandoned []remains                // whose corrections are not computed yet
 	queues    map[int][]correctRequest // by partition, in order; only the goroutine of Run uses it
 	seq       uint64
+	unsent    int // the partitions in queues, or about to be; Config.Lock guards it
 }
 
 // add queues a request with usage since the takeover f.
@@ -151,8 +152,10 @@ func (m *Merger) deliver(ctx context.Context) {
 	m.cfg.Lock.Lock()
 	abandoned := o.abandoned
 	o.abandoned = nil
+	o.unsent += len(abandoned)
+	maySend := m.machine.Member() || m.machine.State() == ownership.Leaving // a leaving node does not join again
 	for part := range o.queues {
-		if owner, _ := m.machine.Decider(m.cfg.Timer.Now(), part); owner != "" && m.machine.Member() {
+		if owner, _ := m.machine.Decider(m.cfg.Timer.Now(), part); owner != "" && maySend {
 			parts[owner] = append(parts[owner], part)
 		}
 	}
@@ -186,6 +189,9 @@ func (m *Merger) deliver(ctx context.Context) {
 	maps.DeleteFunc(o.queues, func(_ int, queue []correctRequest) bool {
 		return len(queue) == 0 || time.Since(queue[len(queue)-1].began) > forkLife
 	})
+	m.cfg.Lock.Lock()
+	defer m.cfg.Lock.Unlock()
+	o.unsent = len(o.queues)
 }
 
 // send reports whether a request is known to be applied.

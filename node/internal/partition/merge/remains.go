@@ -162,7 +162,8 @@ func (m *Merger) queries() map[string][]query {
 		}
 		for i, f := range waits {
 			for id, wantsDisk := range f.Waiting {
-				if id != m.cfg.Name && !m.machine.Hears(now, id) || len(all[id]) == maxQueries {
+				isReachable := id == m.cfg.Name || m.machine.Hears(now, id) || m.departed.isRunning(id)
+				if !isReachable || len(all[id]) == maxQueries {
 					continue
 				}
 				q := query{

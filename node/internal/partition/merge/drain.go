@@ -1,0 +1,84 @@
+package merge
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+)
+
+// drainTimeout is how long Drain waits without progress. An owner may be waiting for a disk that never returns.
+const drainTimeout = 5 * time.Second
+
+// Drain keeps a node that has left the cluster running while the owners need its disk or its corrections.
+// Otherwise their settings would stay closed, or usage would be lost. It returns early if no member is connected.
+func Drain(ctx context.Context, m *Merger) {
+	if m.machine == nil {
+		return
+	}
+	d := drain{merger: m, confirmed: make(map[int]bool)}
+	var last int
+	var progressed time.Time
+	_ = clock.Await(ctx, interval, func() bool { // the owners report what they are missing
+		left := d.remaining(ctx)
+		if left != last {
+			last = left
+			progressed = time.Now()
+		}
+		return left == 0 || time.Since(progressed) >= drainTimeout
+	})
+}
+
+// A drain is the state of one call of Drain.
+type drain struct {
+	merger    *Merger
+	confirmed map[int]bool // the partitions for which an owner has given a receipt
+}
+
+// remaining returns the number of missing receipts, plus that of the partitions with unsent corrections.
+func (d *drain) remaining(ctx context.Context) int {
+	m := d.merger
+	m.cfg.Lock.Lock()
+	members := m.machine.List().Members()
+	line := m.machine.Line()
+	unsent := m.outbox.unsent + len(m.outbox.abandoned)
+	m.cfg.Lock.Unlock()
+	// A node that is still a member has no successor. The others wait for its disk when they restart.
+	mayBeAwaited := m.cfg.ReadDisk != nil && !slices.Contains(members, m.cfg.Name)
+	if unsent == 0 && !mayBeAwaited {
+		return 0
+	}
+	ctx, cancel := context.WithTimeout(ctx, cluster.GatherTimeout)
+	defer cancel()
+	connected := slices.DeleteFunc(slices.Clone(members), func(id string) bool { return !m.cfg.Peers.IsUp(id) })
+	if len(connected) == 0 {
+		return 0
+	}
+	replies, _ := cluster.FanOut(connected, func(id string) ([]Receipt, error) {
+		return receiptsCall.Ask(ctx, m.cfg.Peers, id, line)
+	})
+	for _, receipts := range replies {
+		for part, receipt := range receipts[:min(len(receipts), len(m.parts))] {
+			if receipt != Unconfirmed {
+				d.confirmed[part] = true
+			}
+		}
+	}
+	return len(m.parts) - len(d.confirmed) + unsent
+}
+
+// departed records when each non-member last asked for receipts. It sends no heartbeats that show it to be running.
+type departed map[string]time.Time
+
+func (d departed) add(node string) {
+	maps.DeleteFunc(d, func(other string, _ time.Time) bool { return !d.isRunning(other) })
+	d[node] = time.Now()
+}
+
+func (d departed) isRunning(node string) bool {
+	asked, ok := d[node]
+	return ok && time.Since(asked) < callTimeout
+}
