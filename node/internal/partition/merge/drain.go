@@ -22,7 +22,7 @@ func Drain(ctx context.Context, m *Merger) {
 	d := drain{merger: m, confirmed: make(map[int]bool)}
 	var last int
 	var progressed time.Time
-	_ = clock.Await(ctx, interval, func() bool { // the owners report what they are missing
+	_ = clock.Await(ctx, interval, func() bool { // if ctx ends, the node must stop anyway
 		left := d.remaining(ctx)
 		if left != last {
 			last = left
@@ -46,7 +46,7 @@ func (d *drain) remaining(ctx context.Context) int {
 	line := m.machine.Line()
 	unsent := m.outbox.unsent + len(m.outbox.abandoned)
 	m.cfg.Lock.Unlock()
-	// A node that is still a member has no successor. The others wait for its disk when they restart.
+	// A node that is still a member could not hand off, as when all nodes stop. It would get no receipts.
 	mayBeAwaited := m.cfg.ReadDisk != nil && !slices.Contains(members, m.cfg.Name)
 	if unsent == 0 && !mayBeAwaited {
 		return 0
@@ -70,7 +70,8 @@ func (d *drain) remaining(ctx context.Context) int {
 	return len(m.parts) - len(d.confirmed) + unsent
 }
 
-// departed records when each non-member last asked for receipts. It sends no heartbeats that show it to be running.
+// departed records when each non-member last asked for receipts. Non-members send no heartbeats,
+// so only these calls show that they are running.
 type departed map[string]time.Time
 
 func (d departed) add(node string) {
