@@ -139,3 +139,22 @@ func (s *fakeSettings) Offer(part int) {
 		s.offer(part)
 	}
 }
+
+// A status request may run before the first tick after a stall.
+func TestSoleMemberReportsNoLostQuorumAfterStall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newManager(t, nil, nil)
+		m.cfg.Expect = 1
+		m.EnableOwnership(t.Context())
+		ticking, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		m.tick(ticking)
+		time.Sleep(time.Second)
+		if m.HasAuthority(m.timer.Now()) {
+			t.Fatal("the authority has outlasted the stall")
+		}
+		if wait, sentence := m.Waits(); wait != ownership.WaitNone || !m.HasAuthority(m.timer.Now()) {
+			t.Errorf("the node %s", sentence)
+		}
+	})
+}
