@@ -248,10 +248,12 @@ func TestLateDisksBringTheirReservations(t *testing.T) {
 				time.Sleep(3 * time.Minute)
 				slow("n1", 2)
 				time.Sleep(late)
+				l.useAll("n1", "open", 7) // not on disk when n2, which also expects one node, bootstraps a cluster
 				for _, name := range names[1:] {
 					l.start(name)
 					time.Sleep(5 * time.Second)
 				}
+				l.wantUsed("n1", "open", 107)
 				l.wantUsed("n1", "llm", 203)
 				last("n1", 4)
 				l.wantUsed("n1", "llm", 107)

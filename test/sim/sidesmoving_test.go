@@ -31,6 +31,13 @@ func TestChangingSidesAddUp(t *testing.T) {
 		"an owner that waits for disks":  "cut 13, use 12, cut 2, use 21, settle 1",
 		"a move, then a restart":         "cut 12, use 13, cut 23, use 21, crash 145, use 21, settle 1",
 		"a restart, then the other side": "cut 12, use 13, settle 1, crash 1, use 13, cut 35, use 31",
+		"both heirs of one side yield":   "cut 15, use 12, settle 1, cut 34, use 31, cut 12, use 13",
+		"a part of a side wins":          "cut 5, use 51, cut 14, use 12, settle 1, cut 23, use 21",
+		"a side resumes an older side":   "cut 15, use 12, settle 1, cut 4, use 41, cut 34, use 31",
+		"down at the heal":               "cut 45, use 41, settle 4, stop 45, cut, start 4, crash 1234, start 5",
+		"down, and its heir has yielded": "cut 45, use 41, stop 5, cut 45, use 4, settle 4, cut, start 5",
+		"down while it waits for disks":  "cut 45, use 41, settle 1, crash 123, use 41, cut 13, use 12, stop 13, cut, start 13",
+		"only the replica returns":       "cut 45, use 41, settle 4, stop 5, cut, wait",
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { changeSides(t, steps) })
@@ -67,8 +74,14 @@ func changeSides(t *testing.T, steps string) {
 			}
 		case "settle":
 			settle(names[0], 4)
+		case "wait": // for a rewrite of the disks
+			time.Sleep(3 * time.Minute)
+		case "stop":
+			l.crashNow(names...)
 		case "crash":
 			l.crashNow(names...)
+			fallthrough
+		case "start":
 			for _, name := range names {
 				starting.Go(func() { l.start(name) })
 			}

@@ -11,6 +11,10 @@ const (
 	SaveEntries transport.Method = 81
 	// OfferUsage tells an owner the origins of the usage on the sender's disk.
 	OfferUsage transport.Method = 82
+	// OfferBranches tells an owner which usage of provisional partitions the sender has.
+	OfferBranches transport.Method = 83
+	// FetchBranches requests the usage that OfferBranches has announced.
+	FetchBranches transport.Method = 84
 	// ProtectKey makes an owner whose table is full admit the key of a customer.
 	ProtectKey transport.Method = 90
 	// ProtectBan is ProtectKey for a ban. Release 0.5 does not support it.

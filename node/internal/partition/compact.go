@@ -22,6 +22,12 @@ const (
 	maxPostponements = 6
 )
 
+// schedulePruning schedules one compaction, which offers the branches on the disk, and removes those that are merged.
+// A cluster that is restored from a backup has no record of them, and would add them again.
+func (m *Manager) schedulePruning() {
+	m.writer.pruneAt.CompareAndSwap(0, int64(m.timer.Now())+int64(rewriteDelay))
+}
+
 // compact compacts the disk, and reports whether all old batches are gone.
 func (m *Manager) compact() (complete bool, err error) {
 	w := &m.writer
@@ -52,6 +58,8 @@ func (m *Manager) compact() (complete bool, err error) {
 		clear(w.logs)
 		return false, err
 	}
+	w.pruneAt.Store(0)
+	m.inventory.compacted(needed)
 	return complete, nil
 }
 

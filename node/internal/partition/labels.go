@@ -63,6 +63,12 @@ func (in *inventory) add(batches ...table.Batch) {
 	}
 }
 
+func (in *inventory) compacted(kept []bool) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.labels.Compacted(kept)
+}
+
 // OfferUsage offers the usage on this node's disk to the owners of some partitions, which are sorted. It
 // returns those whose owners may still lack some.
 func (m *Manager) OfferUsage(ctx context.Context, parts []int) (pending []int) {
@@ -84,7 +90,11 @@ func (m *Manager) OfferUsage(ctx context.Context, parts []int) (pending []int) {
 	in.mu.Lock()
 	labels := maps.Clone(in.labels)
 	in.mu.Unlock()
-	return m.merger.Offer(ctx, labels, parts)
+	pending = m.merger.Offer(ctx, labels, parts)
+	if len(pending) == 0 && len(labels.Branched()) > 0 {
+		m.schedulePruning()
+	}
+	return pending
 }
 
 func (m *Manager) allPartitions() []int {

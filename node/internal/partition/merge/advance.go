@@ -34,12 +34,10 @@ type round struct {
 	now   bucket.Instant
 	bills []ownership.Settlement // to be applied: those of merged states, and cleared marks
 	err   error
-
-	applied *Bills // of the partition
 }
 
 func (m *Merger) newRound(part int, h history) round {
-	return round{history: h, table: m.cfg.Owned.Table, part: part, now: m.cfg.Now(), applied: &m.cfg.Owned.Ledgers[part].Bills}
+	return round{history: h, table: m.cfg.Owned.Table, part: part, now: m.cfg.Now()}
 }
 
 // advance merges the answers of other nodes into a partition. If the partition has moved or its
@@ -98,9 +96,13 @@ func (r *round) answer(i int, answers []answer) {
 		if slices.ContainsFunc(h.forks, r.since(f).has) {
 			continue
 		}
+		// Without its branches, that state would undo those in the base.
+		if f.Nested && h.hasBranch() {
+			continue
+		}
 		r.err, complete = errors.Join(r.err, err), isPredecessor
 		s := state{version: v, batches: WithWallTimes(a.Memory, a.received), bills: a.Bills, history: h}
-		r.rebase(f, s.untilDeparture(f, *r.applied))
+		r.rebase(f, s.withoutBranches())
 	}
 	disks := make(map[string][]table.Batch)
 	states := make(map[string][]table.Batch)
@@ -171,7 +173,8 @@ func (r *round) replace(f *fork, s state) {
 	i := slices.Index(r.forks, f)
 	former := append(slices.Clone(r.forks[:i]), new(*f))
 	s.batches = r.finalState(s.batches)
-	r.correct(f, r.diff(f, f.included(), s), s.bills)
+	r.correct(f, r.diff(f, f.included(), s), slices.Concat(s.bills, s.merged.bills()))
+	r.merged = r.merged.with(s.merged...)
 	f.base = s.batches
 	f.amended = nil
 	f.Amended = false
@@ -250,9 +253,8 @@ func (r *round) diff(f *fork, before []table.Batch, s state) []table.Correction 
 	d := table.Divergence{Before: before, After: s.batches, Repeats: r.repeatsSince(f), OwnerLost: !f.Founding}
 	corrections, replayed, err := r.table.DiffInto(r.part, d, r.resetsSince(f), r.now, time.Now())
 	r.err = errors.Join(r.err, err)
-	last := r.forks[len(r.forks)-1]
 	for number, repeat := range replayed {
-		last.notes = append(last.notes, note{kind: noteRepeat, number: number, Repeat: repeat})
+		r.addNote(note{kind: noteRepeat, number: number, Repeat: repeat})
 	}
 	return corrections
 }
@@ -289,6 +291,7 @@ func (h history) repeatsSince(f *fork) map[uint64]table.Repeat {
 // correct passes corrections from a fork through all later ones to the partition. bills are those
 // that the corrections may include.
 func (r *round) correct(from *fork, corrections []table.Correction, bills Bills) {
+	r.pinBranches()
 	for _, f := range r.forks[slices.Index(r.forks, from):] {
 		if f != from {
 			r.amend(f, corrections)

@@ -41,6 +41,8 @@ func (m *Merger) makeProvisional(part int, h *history, f *fork) {
 		if f.Lost != "" && !f.Minority {
 			f.Waiting = map[string]bool{f.Lost: false} // only its memory has what it had not replicated
 		}
+		f.Branch = true
+		f.Nested = true
 		h.provisional = newOrigin() // the former owner may continue on the other side of a network partition
 		return
 	}
@@ -51,22 +53,18 @@ func (m *Merger) makeProvisional(part int, h *history, f *fork) {
 		h.origins = h.family()
 	}
 	h.provisional = newOrigin()
+	f.Branch = true
 	f.Anchor = true
 }
 
 // Marked reports that an open partition waits for disks. It was complete until the given time. The lock is held.
 func (m *Merger) Marked(part int, completeUntil time.Time) {
-	if !m.cfg.Labels() {
-		return
-	}
-	// A partition that has waited since before the loss of quorum still needs a departure.
-	isApart := m.machine.Apart() != nil
-	if h := m.outline(part); h.provisional != 0 && (!isApart || h.departure(m.machine.Line()) != nil) {
+	if !m.cfg.Labels() || m.outline(part).provisional != 0 {
 		return
 	}
 	h := m.load(part)
 	// Forks from before cluster version 4 are already waiting for these disks.
-	if h.provisional == 0 && slices.ContainsFunc(h.forks, (*fork).isHeld) {
+	if slices.ContainsFunc(h.forks, (*fork).isHeld) {
 		return
 	}
 	claim := m.parts[part].claim
@@ -74,10 +72,9 @@ func (m *Merger) Marked(part int, completeUntil time.Time) {
 	isTakeover := func(f *fork) bool { return f.Minority && f.Claim == claim && f.Began.After(completeUntil) }
 	if n := len(h.forks); n == 0 || !isTakeover(h.forks[n-1]) {
 		f := &fork{Claim: claim, Began: time.Now(), Line: m.machine.Line(), Floor: h.latest}
-		f.Kept = isApart
+		f.Kept = true
 		f.Known = version{ownership.Copy{Partition: part, Claim: claim, Seq: finalSeq}, f.Line, completeUntil}
 		f.base = m.snapshot(m.cfg.Owned, part)
-		m.applyMarks(part, descents(f))
 		h.latest = cmp.Or(h.latest, f.Began)
 		h.forks = append(h.forks, f)
 	}
@@ -103,6 +100,7 @@ func (m *Merger) Unmarked(part int, isProven bool) {
 			f.Known.AsOf = anchor.Known.AsOf
 		}
 	}
+	r.recordBranches(m.parts[part].isUnused)
 	r.settle()
 	m.finish(&r)
 }
@@ -113,6 +111,7 @@ func (h *history) settle() {
 	for _, f := range h.forks {
 		f.Anchor = false
 		f.Settled = true
+		f.unpin()
 	}
 }
 
@@ -192,20 +191,6 @@ func (r *round) takeState(disks DiskState) {
 	if r.family().meets(s.family()) && anchor.supersedes(s) && !isContinued {
 		r.adopt(s)
 		return
-	}
-	// After a further takeover, s may descend from its base, and have the provisional usage until then already.
-	// Forks within a minority are excluded, because a minority writes no complete state.
-	isWithin := func(f *fork) bool { return f.Resumed || f.Kept || f.Minority && f.Line == anchor.Line }
-	later := slices.DeleteFunc(slices.Clone(r.since(anchor).forks[1:]), isWithin)
-	if len(later) > 0 && s.AsOf.After(anchor.Began) {
-		for len(later) > 1 && !later[0].Began.After(s.AsOf) {
-			later = later[1:]
-		}
-		anchor.amended = later[0].included()
-		anchor.Amended = true
-		// Accept pending corrections for that usage again, because s may not include it.
-		undone := r.forks[slices.Index(r.forks, anchor):slices.Index(r.forks, later[0])]
-		*r.applied = r.applied.without(descents(undone...))
 	}
 	s.Copy = anchor.Known.Copy
 	s.Line = anchor.Known.Line

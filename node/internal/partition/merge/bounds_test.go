@@ -36,7 +36,7 @@ func TestNodeBeyondMaxMarksIsAwaited(t *testing.T) {
 		}
 		f := forkOf(0, false, nodes...)
 		m.markIncomplete(0, f, nodes)
-		m.store(0, history{time.Now(), []*fork{f}, label{}})
+		m.store(0, history{time.Now(), []*fork{f}, nil, label{}})
 		for i, node := range nodes[:maxMarks] {
 			if missing, _ := m.Missing(); len(missing) != maxMarks-i {
 				t.Fatalf("after %d answers, %v are marked", i, missing)

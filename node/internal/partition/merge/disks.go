@@ -95,7 +95,7 @@ func statesIn(byNode map[string][]table.Batch) (all []DiskState) {
 			// A backup has no log, so an older log may not describe it.
 			newest := decodeLabel(labelOf(s.Batches[n-1].Blob))
 			if !s.history.included().covers(newest.family()) {
-				s.history = history{label: newest}
+				s.history = history{merged: s.history.merged, label: newest}
 			}
 		}
 		all = append(all, s)

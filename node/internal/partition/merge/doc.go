@@ -20,7 +20,8 @@
 //	offer.go       how an owner learns of such usage
 //	backup.go      usage that only an imported backup has
 //	notes.go       operations since a takeover that a merge must not repeat or undo
-//	rejoin.go      the usage of the side that yields after a network partition
+//	branch*.go     the usage of provisional partitions: its records, its transfer and its merge
+//	rejoin.go      the usage of a side without branches that yields after a network partition
 //	incomplete.go  limits that fail closed admit nothing while the state of a partition is missing
 //	memory.go      the memory budget of logs and remains
 //	receipts.go    how a node learns that owners no longer need its remains and its disk

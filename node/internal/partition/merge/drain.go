@@ -30,25 +30,30 @@ func Drain(ctx context.Context, m *Merger) {
 		}
 		return left == 0 || time.Since(progressed) >= drainTimeout
 	})
+	if d.unsent > 0 {
+		m.cfg.Logger.Warn("this node stops before the owners have merged the usage that it admitted during an outage; "+
+			"if it has a data directory, start it again with that", "partitions", d.unsent)
+	}
 }
 
 // A drain is the state of one call of Drain.
 type drain struct {
 	merger    *Merger
 	confirmed map[int]bool // the partitions for which an owner has given a receipt
+	unsent    int          // the partitions with unsent corrections or branches
 }
 
-// remaining returns the number of missing receipts, plus that of the partitions with unsent corrections.
+// remaining returns the number of missing receipts, plus d.unsent.
 func (d *drain) remaining(ctx context.Context) int {
 	m := d.merger
 	m.cfg.Lock.Lock()
 	members := m.machine.List().Members()
 	line := m.machine.Line()
-	unsent := m.outbox.unsent + len(m.outbox.abandoned)
+	d.unsent = m.outbox.unsent + len(m.outbox.abandoned) + len(m.branches.unsent)
 	m.cfg.Lock.Unlock()
 	// A node that is still a member could not hand off, as when all nodes stop. It would get no receipts.
 	mayBeAwaited := m.cfg.ReadDisk != nil && !slices.Contains(members, m.cfg.Name)
-	if unsent == 0 && !mayBeAwaited {
+	if d.unsent == 0 && !mayBeAwaited {
 		return 0
 	}
 	ctx, cancel := context.WithTimeout(ctx, cluster.GatherTimeout)
@@ -67,7 +72,7 @@ func (d *drain) remaining(ctx context.Context) int {
 			}
 		}
 	}
-	return len(m.parts) - len(d.confirmed) + unsent
+	return len(m.parts) - len(d.confirmed) + d.unsent
 }
 
 // departed records when each non-member last asked for receipts. Non-members send no heartbeats,

@@ -61,7 +61,8 @@ func (r *round) adopt(s state) {
 	}
 	r.absorb(f, s.family())
 	s.batches = r.ownUsage(s, f)
-	r.correct(f, r.diff(f, f.base, s), nil)
+	r.correct(f, r.diff(f, f.base, s), s.merged.bills())
+	r.merged = r.merged.with(s.merged...)
 	f.base = s.batches
 	f.Known.AsOf = s.AsOf
 }
@@ -101,11 +102,12 @@ func (m *Merger) Restored(part int, found DiskState, isAlone bool) error {
 	for _, other := range found.others {
 		r.adopt(other.state())
 	}
-	h := history{latest: time.Now(), label: label{origins: r.included()}}
+	r.recordBranches(false)
+	h := history{latest: time.Now(), merged: r.merged, label: label{origins: r.included()}}
 	if found.asOf().IsZero() && isAlone && m.cfg.Labels() {
 		h.origins = origins{newOrigin()}
 	}
-	if h.encode() != nil {
+	if h.encode() != nil || len(h.merged) > 0 {
 		m.cfg.Owned.Ledgers[part].Log = h.log()
 	}
 	return r.err

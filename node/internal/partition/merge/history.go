@@ -28,6 +28,7 @@ type history struct {
 	// the older ones on other disks.
 	latest time.Time
 	forks  []*fork
+	merged branches // that the partition includes
 	label
 }
 
@@ -39,7 +40,8 @@ type fork struct {
 	Line     uint64
 	Minority bool     `json:",omitzero"` // this side of a network partition continued without a quorum
 	Kept     bool     `json:",omitzero"` // the same, but it had the owner, so this is no takeover
-	Resumed  bool     `json:",omitzero"` // the node has restarted on such a side, and has had no quorum since
+	Branch   bool     `json:",omitzero"` // see branch.go
+	Nested   bool     `json:",omitzero"` // the base includes a branch
 	Founding bool     `json:",omitzero"` // no owner was lost
 	Lost     string   `json:",omitzero"` // the former owner, if known
 	Holders  []string `json:",omitzero"` // the former owner and its successor, as far as they are known
@@ -58,12 +60,19 @@ type fork struct {
 	Settled bool    `json:",omitzero"` // the partition has had no mark at some time since
 	// Asked identifies, by node, the process or the offer whose disk was last requested.
 	Asked map[string]int64 `json:",omitzero"`
+	// Finished is when the history first waited for nobody, if it lingers.
+	Finished time.Time `json:",omitzero"`
+	// Absorbed has the later branches whose forks were dropped, so that their usage is part of this one.
+	Absorbed []branchID `json:",omitzero"`
 
 	// base is the newest state of the predecessor that the partition includes.
 	base []table.Batch
 	// amended is base with what earlier forks have added since, if Amended is set.
 	amended []table.Batch
 	Amended bool `json:",omitzero"`
+	// start is the result of startOf when the next fork began, if Pinned is set.
+	start  []table.Batch
+	Pinned bool `json:",omitzero"`
 	// recovered is set once a recovery has added the fork to the history.
 	recovered bool
 	// notes record the operations between this takeover and the next.
@@ -90,12 +99,13 @@ func (h history) since(f *fork) history { return history{forks: h.forks[slices.I
 // compact drops expired and finished forks. A fork that waits for nobody stays while others wait:
 // earlier forks need its notes, and later ones may fall back to its base.
 func (h history) compact(now time.Time) history {
+	h.merged = slices.DeleteFunc(slices.Clone(h.merged), func(b branch) bool { return now.Sub(b.AsOf) > recordLife })
 	for i, f := range slices.Backward(slices.Clone(h.forks)) {
 		if f.hasExpired(now) {
 			h = h.without(i)
 		}
 	}
-	if !slices.ContainsFunc(h.forks, (*fork).isWaiting) {
+	if !slices.ContainsFunc(h.forks, (*fork).isWaiting) && !h.linger(now) {
 		for len(h.forks) > 0 && !h.forks[len(h.forks)-1].isForeign() {
 			h = h.without(len(h.forks) - 1)
 		}
@@ -136,11 +146,24 @@ func (h history) without(i int) history {
 	if i > 0 {
 		h.forks[i-1].notes = append(h.forks[i-1].notes, h.forks[i].notes...)
 	}
+	if f := h.forks[i]; i > 0 && f.isBranch() {
+		absorbed := slices.Concat(h.forks[i-1].Absorbed, []branchID{f.branchID()}, f.Absorbed)
+		h.forks[i-1].unpin()
+		h.forks[i-1].Absorbed = absorbed[max(len(absorbed)-maxBranches, 0):]
+	}
 	h.forks = slices.Delete(h.forks, i, i+1)
 	return h
 }
 
 func (f *fork) isWaiting() bool { return len(f.Waiting) > 0 }
+
+// waitsFor reports whether a node has yet to answer a fork.
+func (h history) waitsFor(node string) bool {
+	return slices.ContainsFunc(h.forks, func(f *fork) bool {
+		_, waits := f.Waiting[node]
+		return waits
+	})
+}
 
 // hasReplica reports whether a fork can add only the usage since a replication.
 func (f *fork) hasReplica() bool { return !f.Known.isZero() && !f.Minority }
@@ -157,6 +180,8 @@ const (
 	entryBase                // a batch: its wall time in 8 bytes, and its blob
 	entryAmended             // the same
 	entryNote                // as note.append writes it
+	entryStart               // a batch; from cluster version 4
+	entryBranch              // as branch.append writes it; from cluster version 4, and before all forks
 )
 
 var errLog = errors.New("malformed log of takeovers")
@@ -176,6 +201,9 @@ func (h history) log() Log {
 	}
 	b := appendTime([]byte{logVersion}, h.latest)
 	b = append(b, h.encode()...)
+	for _, merged := range h.merged {
+		b = appendEntry(b, entryBranch, merged.append(nil))
+	}
 	for _, f := range h.forks {
 		head, _ := json.Marshal(f) // its fields cannot fail
 		b = appendEntry(b, entryFork, head)
@@ -184,6 +212,9 @@ func (h history) log() Log {
 		}
 		for _, batch := range f.amended {
 			b = appendEntry(b, entryAmended, append(appendTime(nil, batch.Wall), batch.Blob...))
+		}
+		for _, batch := range f.start {
+			b = appendEntry(b, entryStart, append(appendTime(nil, batch.Wall), batch.Blob...))
 		}
 		for _, n := range f.notes {
 			b = appendEntry(b, entryNote, n.append(nil))
@@ -225,11 +256,16 @@ func (l *Log) history() (history, error) {
 
 // add decodes one entry.
 func (h *history) add(kind byte, body []byte) error {
+	if kind == entryBranch {
+		r := wire.New(body, errLog)
+		h.merged = append(h.merged, readBranch(&r))
+		return r.End()
+	}
 	if kind == entryFork {
 		h.forks = append(h.forks, new(fork))
 		return json.Unmarshal(body, h.forks[len(h.forks)-1])
 	}
-	if len(h.forks) == 0 || kind > entryNote {
+	if len(h.forks) == 0 || kind > entryStart {
 		return errLog
 	}
 	f, r := h.forks[len(h.forks)-1], wire.New(body, errLog)
@@ -239,9 +275,12 @@ func (h *history) add(kind byte, body []byte) error {
 	}
 	batch := table.Batch{Wall: time.Unix(0, int64(r.Uint64()))}
 	batch.Blob = r.Rest()
-	if kind == entryBase {
+	switch kind {
+	case entryBase:
 		f.base = append(f.base, batch)
-	} else {
+	case entryStart:
+		f.start = append(f.start, batch)
+	default:
 		f.amended = append(f.amended, batch)
 	}
 	return r.Err()

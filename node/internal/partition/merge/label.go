@@ -43,6 +43,9 @@ func (o origins) with(other origins) origins {
 	return slices.Delete(all, min(len(all), 1), max(len(all)-maxOrigins, 0)+min(len(all), 1))
 }
 
+// IsProvisional reports whether an encoded label is that of a partition that waits for disks.
+func IsProvisional(encoded []byte) bool { return decodeLabel(encoded).provisional != 0 }
+
 // family returns the origins of a state.
 func (l label) family() origins {
 	if len(l.origins) == 0 && l.provisional == 0 {
@@ -97,20 +100,27 @@ func (m *Merger) BackupLabel(part int) []byte {
 
 // outline returns the history of an owned partition, without the states of its forks.
 func (m *Merger) outline(part int) history {
-	return history{label: decodeLabel(m.cfg.Owned.Ledgers[part].Log.Label()), forks: m.waits(part)}
+	forks := m.waits(part)
+	return history{label: decodeLabel(m.cfg.Owned.Ledgers[part].Log.Label()), forks: forks, merged: m.parts[part].merged}
 }
 
 // DropLabels makes the logs readable for older releases. Call it when a founder has yielded to a cluster
 // of a lower version. The lock is held.
 func (m *Merger) DropLabels() {
+	m.branches.unsent = nil
 	for part := range m.parts {
-		if m.cfg.Owned.Ledgers[part].Log.Label() == nil {
+		if m.cfg.Owned.Ledgers[part].Log.Label() == nil && len(m.outline(part).merged) == 0 {
 			continue
 		}
 		h := m.load(part)
 		h.label = label{}
+		h.merged = nil
 		h.forks = slices.DeleteFunc(h.forks, (*fork).isForeign)
 		h.setAnchor(nil)
+		for _, f := range h.forks {
+			f.Branch = false
+			f.unpin()
+		}
 		m.store(part, h)
 	}
 }

@@ -59,11 +59,6 @@ func (b Bills) has(debtor string, number uint64) bool {
 	})
 }
 
-// without returns a copy of b with the given records removed.
-func (b Bills) without(records []ownership.Settlement) Bills {
-	return slices.DeleteFunc(slices.Clone(b), func(s ownership.Settlement) bool { return slices.Contains(records, s) })
-}
-
 // A Log is the encoded history of a partition. It only grows, until it is replaced by a log with another
 // ID. So a copy is kept up to date by sending it the new bytes. The zero Log is empty.
 type Log struct {

@@ -53,7 +53,7 @@ func testHistory(blobBytes int) history {
 	return history{at, []*fork{{
 		Began: at, Waiting: map[string]bool{"a": true}, base: []table.Batch{{Wall: at, Blob: bytes.Repeat([]byte{7}, blobBytes)}},
 		notes: []note{{noteBill, 3, "b", table.Repeat{ID: bucket.ID{Hi: 1, Lo: 2}, Limits: []bucket.Limit{limit}, Costs: []int64{-4}}}},
-	}}, label{}}
+	}}, nil, label{}}
 
 }
 

@@ -39,7 +39,7 @@ func newOwner(t *testing.T) (*Merger, *strings.Builder) {
 	m.Enable(ownership.New(ownership.Config{
 		Self: ownership.Member{ID: "a", Incarnation: 1}, Partitions: 1, Expect: 1, JoinTimeout: time.Second,
 		Forget: time.Hour, Place: func([]string) []uint16 { return []uint16{0} },
-	}, timer.Now()), ownership.Roster{})
+	}, timer.Now()))
 	for range 200 {
 		time.Sleep(10 * time.Millisecond)
 		m.machine.Tick(timer.Now())
@@ -79,7 +79,7 @@ func TestForksOverBudget(t *testing.T) {
 			"finished, within the budget": {[]*fork{forkOf(1, true, "a"), forkOf(1, true)}, 2, ""},
 		} {
 			m, logged := newOwner(t)
-			m.store(0, history{time.Now(), c.forks, label{}})
+			m.store(0, history{time.Now(), c.forks, nil, label{}})
 			m.trim(t.Context())
 			if len(m.waits(0)) != c.left || !strings.Contains(logged.String(), c.log) || c.log == "" && logged.Len() > 0 {
 				t.Errorf("%s: %d forks are left, want %d; logged %q", name, len(m.waits(0)), c.left, logged)
@@ -98,7 +98,7 @@ func TestRemainsAreKeptUntilConfirmed(t *testing.T) {
 			r := remains{saved: time.Now().Add(-c.age), batches: forkOf(c.bytes, true).base}
 			m.parts[0].remains = slices.Repeat([]remains{r}, c.count)
 			leftWhileWaitingFor := func(node string) int {
-				m.store(0, history{time.Now(), []*fork{forkOf(1, true, node)}, label{}})
+				m.store(0, history{time.Now(), []*fork{forkOf(1, true, node)}, nil, label{}})
 				time.Sleep(2 * trimInterval)
 				m.expire()
 				m.trim(t.Context())
@@ -130,7 +130,7 @@ func TestNotesHaveTheirOwnBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, _ := newOwner(t)
 		for range 2 { // the budget is free again after a merge
-			m.store(0, history{time.Now(), []*fork{forkOf(2*testBudget, true, "a")}, label{}})
+			m.store(0, history{time.Now(), []*fork{forkOf(2*testBudget, true, "a")}, nil, label{}})
 			for range testBudget / 10 {
 				m.note(0, note{kind: noteRepeat})
 			}
@@ -163,7 +163,7 @@ func TestSlowRemainsArrive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, _ := newOwner(t)
 		m.cfg.Peers = slowPeers{}
-		m.store(0, history{time.Now(), []*fork{forkOf(1, true, "b")}, label{}})
+		m.store(0, history{time.Now(), []*fork{forkOf(1, true, "b")}, nil, label{}})
 		for round := range uint64(maxDoublings) {
 			m.machine.Receive(m.cfg.Timer.Now(), "b", &ownership.Heartbeat{Incarnation: 1, Seq: round + 1})
 			if len(m.collect(t.Context())) == 1 {

@@ -264,7 +264,7 @@ func (h history) withoutResetKeys(t *table.Table, now bucket.Instant) history {
 				ids, f.notes[i].number = append(ids, n.ID), 1
 			}
 		}
-		if len(ids) > 0 && !f.Minority { // else the difference to its base carries the reset to the other side
+		if len(ids) > 0 && !f.Minority && !f.isBranch() { // else the difference to its base carries the reset to the other side
 			f.base, f.amended = t.Without(f.base, ids, now, time.Now()), t.Without(f.amended, ids, now, time.Now())
 		}
 	}

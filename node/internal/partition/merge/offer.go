@@ -39,6 +39,25 @@ func (in Inventory) Add(b table.Batch) {
 	}
 }
 
+// Branched returns the sorted partitions that have branches.
+func (in Inventory) Branched() (parts []int) {
+	for key := range in {
+		if IsProvisional([]byte(key.label)) {
+			parts = append(parts, key.partition)
+		}
+	}
+	slices.Sort(parts)
+	return slices.Compact(parts)
+}
+
+// Compacted forgets the branches of the partitions whose batches were not kept.
+func (in Inventory) Compacted(kept []bool) {
+	maps.DeleteFunc(in, func(key inventoryKey, _ int64) bool {
+		isKept := key.partition < len(kept) && kept[key.partition]
+		return !isKept && IsProvisional([]byte(key.label))
+	})
+}
+
 // Offer offers some partitions, which are sorted, and returns those whose owners may still lack usage.
 func (m *Merger) Offer(ctx context.Context, in Inventory, parts []int) (pending []int) {
 	byOwner := make(map[string][]offer)
@@ -51,18 +70,23 @@ func (m *Merger) Offer(ctx context.Context, in Inventory, parts []int) (pending 
 		}
 	}
 	m.cfg.Lock.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, cluster.GatherTimeout)
+	offering, cancel := context.WithTimeout(ctx, cluster.GatherTimeout)
 	defer cancel()
 	replies, _ := cluster.FanOut(slices.Collect(maps.Keys(byOwner)), func(owner string) (all []int, _ error) {
 		for some := range slices.Chunk(byOwner[owner], maxQueries) {
-			all = append(all, m.sendOffers(ctx, owner, some)...)
+			all = append(all, m.sendOffers(offering, owner, some)...)
 		}
 		return all, nil
 	})
 	for _, some := range replies {
 		pending = append(pending, some...)
 	}
-	return pending
+	// Branches come last, because the usage of another origin may include them.
+	branched := slices.DeleteFunc(in.Branched(), func(part int) bool {
+		_, wanted := slices.BinarySearch(parts, part)
+		return !wanted || slices.Contains(pending, part)
+	})
+	return append(pending, m.branches.sendStored(ctx, branched)...)
 }
 
 func (m *Merger) sendOffers(ctx context.Context, owner string, offers []offer) (pending []int) {

@@ -75,13 +75,9 @@ func (m *Merger) serveReceipts(from transport.Hello, line uint64) ([]Receipt, er
 	if !m.machine.List().Has(from.ID) {
 		m.departed.add(from.ID)
 	}
-	awaitsAsker := func(f *fork) bool {
-		_, waits := f.Waiting[from.ID]
-		return waits
-	}
 	for part := range receipts {
 		switch {
-		case !m.cfg.Decides(part) || slices.ContainsFunc(m.waits(part), awaitsAsker):
+		case !m.cfg.Decides(part) || m.outline(part).waitsFor(from.ID):
 		case m.cfg.Owned.Ledgers[part].isMarked(): // it may ask again
 		case m.cfg.Written(part):
 			receipts[part] = Written

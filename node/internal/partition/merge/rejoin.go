@@ -16,7 +16,7 @@ import (
 // After a network partition that outlasted Heal, one side yields and drops its partitions. The other
 // side has no forks for the partitions that it has owned all along. So the yielding side sends the
 // difference between its last states and the bases of its departures (sides.go). These corrections are
-// numbered like bills.
+// numbered like bills. Provisional partitions have branches instead (branch.go).
 
 const (
 	// maxKeys bounds the keys of one call.
@@ -110,7 +110,6 @@ func (m *Merger) Renewed() {
 	if m.machine.Line() == m.line {
 		return
 	}
-	m.resumed = false
 	clear(m.resets.at) // they are part of this side's last states
 	for _, part := range m.shut {
 		if all := m.parts[part].remains; len(all) > 0 && all[len(all)-1].Seq == finalSeq && all[len(all)-1].Line == m.line {
@@ -218,14 +217,11 @@ func (m *Merger) serveCorrect(from transport.Hello, r correctRequest) (bool, err
 	}
 	// The partition has this usage from a disk or a replica of the sender's side.
 	if m.cfg.Owned.Ledgers[r.Partition].Bills.has(r.Descent.Debtor, r.Descent.Seq) {
-		// If this side may yield without passing that usage on, the sender must keep it.
-		return m.outline(r.Partition).passesOn(r.Descent, m.machine.Line()), nil
+		return true, nil
 	}
 	// A refund stops at zero, so the sender's usage from before its departure must come first.
-	for _, f := range m.waits(r.Partition) {
-		if _, isWaiting := f.Waiting[from.ID]; isWaiting {
-			return false, nil
-		}
+	if m.outline(r.Partition).waitsFor(from.ID) {
+		return false, nil
 	}
 	c := r.Correction
 	debtor := "merge " + cluster.ProcessName(from.ID, from.Boot)
@@ -251,12 +247,16 @@ func (m *Merger) serveCorrect(from transport.Hello, r correctRequest) (bool, err
 			"if the table is full, raise TableBytes (--table-bytes)",
 			"partition", r.Partition, "error", err)
 	}
-	var charged []table.Repeat
+	m.NoteBill(r.Partition, debtor, r.Seq, chargesOf(c))
+	return true, nil
+}
+
+// chargesOf returns the usage that a correction adds to each key.
+func chargesOf(c table.Correction) (charged []table.Repeat) {
 	for _, k := range c.Keys {
 		if len(k.Costs) == len(c.Limits) {
 			charged = append(charged, table.Repeat{ID: k.ID, Limits: c.Limits, Costs: k.Costs})
 		}
 	}
-	m.NoteBill(r.Partition, debtor, r.Seq, charged)
-	return true, nil
+	return charged
 }

@@ -64,8 +64,10 @@ func (m *Merger) Released(part int, fenced time.Duration) {
 	m.setIncomplete(part, 0)
 }
 
-// Shut must be called after Released if the partition was not handed off. The lock is held.
-func (m *Merger) Shut(part int) {
+// Shut must be called after Released if the partition was not handed off. Unless it was open, a handoff may have
+// succeeded without this node knowing. The lock is held.
+func (m *Merger) Shut(part int, wasOpen bool) {
+	m.branches.keep(part, wasOpen)
 	m.KeepRemains(part)
 	m.shut = append(m.shut, part)
 }
@@ -331,7 +333,7 @@ func (m *Merger) newestRemains(q query) (newest remains, ok bool) {
 		m.KeepRemains(q.Partition)
 	}
 	for _, r := range p.remains {
-		if wanted(r.version, r.saved) && newest.Less(r.Copy) && (r.Line == q.Line || q.wantsFromOtherSide(&r)) {
+		if wanted(r.version, r.saved) && newest.Less(r.Copy) && q.wants(&r) {
 			newest = r
 		}
 	}

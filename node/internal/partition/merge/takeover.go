@@ -21,13 +21,13 @@ func (m *Merger) TakeOver(a *ownership.Mint, move func()) {
 		Claim: a.Claim, Began: time.Now(), Line: m.machine.Line(), Minority: m.machine.Apart() != nil,
 		Founding: a.Founding, Lost: a.Lost.ID, Known: p.replica, Waiting: make(map[string]bool),
 	}
-	f.Resumed = f.Minority && m.resumed
 	m.RetireReplica(a.Partition, a.Claim)
 	move()
 	if f.Minority {
 		m.applyMarks(a.Partition, descents(f))
 	}
 	p.unopened = f
+	p.isUnused = true
 	if a.From == ownership.Nothing {
 		f.Known = version{}
 	} else {
@@ -59,6 +59,7 @@ func (m *Merger) Unopened(part int) bool { return m.parts[part].unopened != nil 
 // Installed reports that a partition is about to be handed over to this node. The lock is held.
 func (m *Merger) Installed(part int, claim ownership.Claim) {
 	m.parts[part].claim, m.parts[part].unopened = claim, nil
+	m.parts[part].isUnused = false
 	m.RetireReplica(part, claim)
 }
 
@@ -89,6 +90,7 @@ func (m *Merger) Claimed(part int, claim ownership.Claim) {
 
 // Opening must be called before this node decides for a partition. The lock is held.
 func (m *Merger) Opening(part int) {
+	m.parts[part].isUnused = false
 	m.applyMarks(part, nil)
 	if len(m.waits(part)) > 0 {
 		m.due.Send()
@@ -106,6 +108,8 @@ func (m *Merger) Recovered(part int, found DiskState, read, missing []string) {
 		m.clearAllMarks(part, m.cfg.Name)
 	}
 	f.Anchor = false
+	f.Branch = false
+	f.Nested = false
 	f.recovered = true
 	for _, reader := range h.readers() {
 		reader.Asked = nil // the processes that answered in an earlier outage may have written more since

@@ -1,0 +1,149 @@
+package merge
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/ownership"
+)
+
+var testQuota = []bucket.Limit{{Tag: 1, Algorithm: bucket.FixedWindow, Count: 1000, Burst: 1000, Per: 24 * time.Hour}}
+
+func usageCorrection(used int64) []table.Correction {
+	return []table.Correction{{Limits: testQuota, Keys: []table.KeyCorrection{{ID: bucket.ID{Hi: 7, Lo: 7}, Costs: []int64{used}}}}}
+}
+
+// A branchFixture has an owner whose only key has used 500 tokens.
+type branchFixture struct {
+	*Merger
+	t     *testing.T
+	began time.Time
+}
+
+func newBranchFixture(t *testing.T) branchFixture {
+	m, _ := newOwner(t)
+	m.cfg.Branches = func() bool { return true }
+	if err := m.cfg.Owned.Correct(0, usageCorrection(500)[0], m.cfg.Now()); err != nil {
+		t.Fatal(err)
+	}
+	return branchFixture{m, t, time.Now().Add(-time.Hour)}
+}
+
+// side returns a state whose forks began at the given usages, except that the last is its own. Each token takes a second.
+func (x branchFixture) side(usages ...int64) (s state) {
+	s.provisional = 2
+	s.latest = x.began
+	for i, used := range usages {
+		var err error
+		if s.batches, err = x.cfg.Owned.Amend(nil, usageCorrection(used), x.cfg.Now(), time.Now()); err != nil {
+			x.t.Fatal(err)
+		}
+		s.AsOf = x.began.Add(time.Duration(used) * time.Second)
+		if i < len(usages)-1 {
+			claim := ownership.Claim{Owner: "b"}
+			s.forks = append(s.forks, &fork{Claim: claim, Began: s.AsOf, Known: s.version, Branch: true, Anchor: i == 0, base: s.batches})
+		}
+	}
+	return s
+}
+
+func (x branchFixture) offer(s state) bool {
+	return x.branches.merge(0, "b", branchCopy{Log: s.log().data, Batches: s.batches, AsOf: s.AsOf})
+}
+
+func (x branchFixture) wantUsed(want int64) {
+	x.t.Helper()
+	got, err := x.cfg.Owned.Diff(table.Divergence{After: x.snapshot(x.cfg.Owned, 0)}, x.cfg.Now(), time.Now())
+	if err != nil || len(got) != 1 || got[0].Keys[0].Costs[0] != want {
+		x.t.Errorf("got %+v, %v; want %d used", got, err, want)
+	}
+}
+
+// An owner has admitted 20 tokens. Its heir began from a replica with 10 of them, and admitted 40.
+func TestBranchesAddUpInAnyOrder(t *testing.T) {
+	copies := [][]int64{{100, 105}, {100, 120}, {100, 110, 150}}
+	for _, order := range [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
+		t.Run(fmt.Sprint(order), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				x := newBranchFixture(t)
+				for _, i := range slices.Repeat(order, 2) {
+					x.offer(x.side(copies[i]...))
+				}
+				x.wantUsed(560)
+			})
+		})
+	}
+}
+
+// A disk has one state for each restart, and the newest has dropped most of its forks.
+func TestCrashLoopCountsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newBranchFixture(t)
+		var usages []int64
+		for used := range int64(2 * maxBranches) {
+			usages = append(usages, 100+used)
+		}
+		for n := len(usages); n > 1; n-- {
+			s := x.side(usages[:n]...)
+			s.history = s.bounded()
+			x.offer(s)
+		}
+		x.wantUsed(500 + 2*maxBranches - 1)
+	})
+}
+
+// The partition has its own branch of 10 tokens, and another version of it from the state that its anchor has merged.
+func TestBranchThatArrivesBothWaysCountsOnce(t *testing.T) {
+	for merged, surplus := range map[int64]int64{104: 4, 130: 10} {
+		synctest.Test(t, func(t *testing.T) {
+			x := newBranchFixture(t)
+			r := x.newRound(0, x.side(100, 110, 110).history)
+			r.merged = branches{r.branchAt(x.side(100, merged), 0, false)}
+			r.recordBranches(true)
+			x.wantUsed(500 - surplus)
+		})
+	}
+}
+
+func TestBranchesWait(t *testing.T) {
+	for name, prepare := range map[string]func(branchFixture){
+		"for a complete partition": func(x branchFixture) { x.store(0, x.side(1, 1).history) },
+		"for the cluster version":  func(x branchFixture) { x.cfg.Branches = func() bool { return false } },
+		"for the sender's remains": func(x branchFixture) {
+			x.store(0, history{latest: time.Now(), forks: []*fork{forkOf(1, true, "b")}})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				x := newBranchFixture(t)
+				prepare(x)
+				if x.offer(x.side(100, 120)) {
+					t.Error("the offer was confirmed")
+				}
+				x.wantUsed(500)
+			})
+		})
+	}
+}
+
+func TestBranchRecordsExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newBranchFixture(t)
+		x.offer(x.side(100, 120))
+		time.Sleep(forkLife)
+		x.expire()
+		h := x.load(0)
+		if len(h.merged) != 1 || !h.merged[0].Final || !reflect.DeepEqual(h.merged, h.merged.outline()) {
+			t.Errorf("after a day: got %+v, want a final record without states", h.merged)
+		}
+		if left := h.compact(time.Now().Add(recordLife + time.Second)).merged; len(left) > 0 {
+			t.Errorf("records remain: %+v", left)
+		}
+	})
+}
