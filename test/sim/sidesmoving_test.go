@@ -37,6 +37,8 @@ func TestChangingSidesAddUp(t *testing.T) {
 		"down at the heal":               "cut 45, use 41, settle 4, stop 45, cut, start 4, crash 1234, start 5",
 		"down, and its heir has yielded": "cut 45, use 41, stop 5, cut 45, use 4, settle 4, cut, start 5",
 		"down while it waits for disks":  "cut 45, use 41, settle 1, crash 123, use 41, cut 13, use 12, stop 13, cut, start 13",
+		"the winner restarts":            "cut 34 1, use 3, cut, use 2, crash 123, use 3, settle 1",
+		"three sides, then two":          "cut 45 2, use 5, settle 3, crash 12, use 3, cut 42, use 2, cut 51, use 5, cut 42, cut 14",
 		"only the replica returns":       "cut 45, use 41, settle 4, stop 5, cut, wait",
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -96,8 +96,7 @@ func (r *round) answer(i int, answers []answer) {
 		if slices.ContainsFunc(h.forks, r.since(f).has) {
 			continue
 		}
-		// Without its branches, that state would undo those in the base.
-		if f.Nested && h.hasBranch() {
+		if r.isPastBranchPoint(f, h) {
 			continue
 		}
 		r.err, complete = errors.Join(r.err, err), isPredecessor
@@ -188,11 +187,15 @@ func (r *round) replace(f *fork, s state) {
 		}
 	}
 	// The former bases may be what the forks of s still wait for.
-	for _, adopted := range slices.Backward(s.forks) {
+	for k, adopted := range slices.Backward(s.forks) {
 		for j, had := range slices.Backward(former) {
 			// A base after the anchor is provisional. It would undo what a recovery has found on further disks.
 			isProvisional := history{forks: former[:j]}.anchor() != nil
 			if isProvisional && adopted.Known.isZero() && !had.is(adopted) {
+				continue
+			}
+			// An ancestor's base may have a higher version, from another side. It would undo the usage between them.
+			if slices.ContainsFunc(s.forks[:k], had.is) {
 				continue
 			}
 			if had.hasNewerBaseThan(adopted) {

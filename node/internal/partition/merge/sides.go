@@ -68,12 +68,26 @@ func (s state) withoutBranches() state {
 		return s
 	}
 	f := s.forks[i]
+	s.AsOf = f.Known.AsOf // or it would hide the complete states that were written since
 	s.batches = f.included()
 	s.forks = s.forks[:i+1]
 	f.notes = nil
 	f.Kept = false
 	f.Branch = false // or the asker would record the branch as included
 	return s
+}
+
+// isPastBranchPoint reports whether the base of f has usage from after the first branch of other began.
+// Without its branches, other would undo that usage.
+func (r *round) isPastBranchPoint(f *fork, other history) bool {
+	i := slices.IndexFunc(other.forks, (*fork).isBranch)
+	if i < 0 {
+		return false
+	}
+	first := other.forks[i]
+	record, _ := r.merged.find(first.branchID())
+	isWrittenLater := f.FromDisk && f.Known.AsOf.After(first.Began.Add(diskLag))
+	return f.Nested || record.Final || isWrittenLater
 }
 
 // hasLeft reports whether the base is from disks, and descends from a takeover since the side of h has lost its quorum.
