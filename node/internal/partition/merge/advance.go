@@ -88,11 +88,7 @@ func (r *round) answer(i int, answers []answer) {
 			continue
 		}
 		h, err := (&Log{data: a.Log}).history()
-		// The state of the other side would undo the usage since an earlier takeover.
-		if v.AsOf.After(f.Began) && f.hasLeft(h) {
-			continue
-		}
-		// That side has merged a state from after this takeover, so it would add the partition's own usage.
+		// Another side has merged a state from after this takeover, so it would add the partition's own usage.
 		if slices.ContainsFunc(h.forks, r.since(f).has) {
 			continue
 		}

@@ -147,3 +147,26 @@ func TestBranchRecordsExpire(t *testing.T) {
 		}
 	})
 }
+
+func TestStateBeforeBranchDoesNotReplaceLaterBase(t *testing.T) {
+	cut := time.Now()
+	earlier, later := cut.Add(-time.Minute), cut.Add(time.Minute)
+	other := history{forks: []*fork{{Began: cut, Floor: earlier, Kept: true, Branch: true}}}
+	for name, c := range map[string]struct {
+		fork   fork
+		merged branches
+		want   bool
+	}{
+		"an older replica":   {fork: fork{Floor: earlier}},
+		"an older disk":      {fork: fork{FromDisk: true, Known: version{AsOf: earlier}}},
+		"a later disk":       {fork: fork{FromDisk: true, Known: version{AsOf: later}}, want: true},
+		"a later takeover":   {fork: fork{Floor: cut}, want: true},
+		"a provisional base": {fork: fork{Nested: true}, want: true},
+		"a recorded branch":  {merged: branches{}.closed(other.forks[0].branchID()), want: true},
+	} {
+		r := round{history: history{merged: c.merged}}
+		if got := r.isPastBranchPoint(&c.fork, other); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}

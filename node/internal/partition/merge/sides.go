@@ -69,6 +69,7 @@ func (s state) withoutBranches() state {
 	}
 	f := s.forks[i]
 	s.AsOf = f.Known.AsOf // or it would hide the complete states that were written since
+	s.latest = f.Floor
 	s.batches = f.included()
 	s.forks = s.forks[:i+1]
 	f.notes = nil
@@ -87,11 +88,6 @@ func (r *round) isPastBranchPoint(f *fork, other history) bool {
 	first := other.forks[i]
 	record, _ := r.merged.find(first.branchID())
 	isWrittenLater := f.FromDisk && f.Known.AsOf.After(first.Began.Add(diskLag))
-	return f.Nested || record.Final || isWrittenLater
-}
-
-// hasLeft reports whether the base is from disks, and descends from a takeover since the side of h has lost its quorum.
-func (f *fork) hasLeft(h history) bool {
-	anchor := h.anchor()
-	return f.FromDisk && anchor != nil && h.latest.Before(f.Floor) && f.Floor.After(anchor.Known.AsOf.Add(-diskLag))
+	hasLaterTakeover := f.Floor.After(first.Floor)
+	return f.Nested || record.Final || isWrittenLater || hasLaterTakeover
 }
