@@ -119,7 +119,9 @@ func (m *Machine) stepElectorate(now bucket.Instant) {
 	// A restarted member reports the list on its disk. That may lack the latest change, but the quorums of
 	// consecutive lists intersect.
 	hasSameList := len(m.cfg.Apart) == 0 && slices.Equal(m.cfg.Former, e.list.members)
-	if hasSameList && m.Member() && !slices.Contains(e.reported, m.self.ID) {
+	// One that has stopped waiting for its former members has that list only as an electorate.
+	gaveUpSameList := m.abandoned.list.digest == e.list.digest && slices.Contains(m.abandoned.reported, m.self.ID)
+	if (hasSameList || gaveUpSameList) && m.Member() && !slices.Contains(e.reported, m.self.ID) {
 		e = e.union(electorate{list: e.list, reported: []string{m.self.ID}})
 		m.setElectorate(e)
 	}

@@ -98,6 +98,30 @@ func changeSides(t *testing.T, steps string) {
 	l.wantUsed("n1", "llm", 304)
 }
 
+// After a full stop, the first nodes have continued alone. They still count towards the majority.
+func TestLateMajorityReopensLimits(t *testing.T) {
+	machine.Heavy(t)
+	machine.SkipRace(t)
+	const heal = 8 * time.Second
+	for _, c := range []struct{ members, first int }{{3, 1}, {5, 1}, {5, 2}} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newQuotasAt(t, 1, fiveNodes[:c.members], func(c *node.Config) { c.Heal = heal })
+			l.kill()
+			l.beginTold(0, fiveNodes[:c.first]...)
+			for _, name := range fiveNodes[c.first : c.members/2+1] {
+				time.Sleep(3 * heal)
+				if d := l.ask("n1", "closed", "k0", 1); d.Allowed {
+					t.Errorf("%+v: a minority admits before %s starts", c, name)
+				}
+				l.start(name)
+			}
+			time.Sleep(2 * heal)
+			t.Logf("%+v", c)
+			l.useAll("n1", "closed", 1)
+		})
+	}
+}
+
 // separate cuts the links between sides, and heals all others. Gossip notices a second later.
 func (l *lives) separate(sides []string) {
 	sideOf := func(name string) int {
