@@ -226,6 +226,10 @@ func (f *fork) hasNewerBaseThan(other *fork) bool {
 	if f.isForeign() || other.isForeign() {
 		return false
 	}
+	// An anchor takes states from after its takeover. A copy that has settled already has that usage.
+	if f.is(other) && other.Settled && f.Known.AsOf.After(f.Began.Add(diskLag)) {
+		return false
+	}
 	if f.is(other) {
 		return other.Known.Less(f.Known.Copy) ||
 			f.Known.Copy == other.Known.Copy && f.FromDisk && f.Known.AsOf.After(other.Known.AsOf)

@@ -170,3 +170,48 @@ func TestStateBeforeBranchDoesNotReplaceLaterBase(t *testing.T) {
 		}
 	}
 }
+
+// Between two versions of a branch, its base gains a request of 3 tokens that is also replayed to the branch.
+func TestRepeatAfterMergedVersionCountsOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newBranchFixture(t)
+		x.offer(x.side(100, 110))
+		s := x.side(100, 130)
+		request := usageCorrection(3)
+		request[0].Numbers = []table.MergedNumber{{Number: 42, For: time.Minute}}
+		f := s.forks[0]
+		for _, batches := range []*[]table.Batch{&f.base, &s.batches} {
+			var err error
+			if *batches, err = x.cfg.Owned.Amend(*batches, request, x.cfg.Now(), time.Now()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		f.notes = []note{{kind: noteRepeat, number: 42, Repeat: chargesOf(request[0])[0]}}
+		x.offer(s)
+		x.wantUsed(530)
+	})
+}
+
+// A side that was down for weeks has old branches in its recent copies.
+func TestOldBranchKeepsItsRecord(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newBranchFixture(t)
+		x.began = x.began.Add(-2 * recordLife)
+		for range 3 {
+			x.offer(x.side(100, 110, 120))
+			x.expire()
+		}
+		x.wantUsed(520)
+	})
+}
+
+func TestSettledForkTakesNoBaseFromAfterItsTakeover(t *testing.T) {
+	began := time.Now()
+	settled := &fork{Began: began, Settled: true, Known: version{AsOf: began.Add(-time.Hour)}}
+	for offset, want := range map[time.Duration]bool{-time.Minute: true, time.Minute: false} {
+		anchor := &fork{Began: began, Anchor: true, FromDisk: true, Known: version{AsOf: began.Add(offset)}}
+		if got := anchor.hasNewerBaseThan(settled); got != want {
+			t.Errorf("a base at %v: got %v, want %v", offset, got, want)
+		}
+	}
+}

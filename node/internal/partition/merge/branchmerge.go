@@ -102,9 +102,15 @@ func (r *round) mergeBranch(s state, f *fork, b branch, resets *resets) {
 
 // afterRebasing returns the last state of b, plus what merges have since added to its base.
 func (r *round) afterRebasing(b branch, base []table.Batch, repeats map[uint64]table.Repeat) []table.Batch {
-	added, err := r.table.Diff(table.Divergence{Before: b.Before, After: base, Repeats: repeats}, r.now, time.Now())
+	pieces, err := r.table.Operations(table.Divergence{Before: b.Before, After: b.After, Repeats: repeats}, r.now, time.Now())
+	// Only what b has repeated is omitted from the base. A later repeat would appear as new usage.
+	d := table.Divergence{Before: b.Before, After: base, Repeats: make(map[uint64]table.Repeat)}
+	for _, piece := range pieces {
+		maps.Copy(d.Repeats, piece.Repeats)
+	}
+	added, diffErr := r.table.Diff(d, r.now, time.Now())
 	after, amendErr := r.table.Amend(b.After, added, r.now, time.Now())
-	r.err = errors.Join(r.err, err, amendErr)
+	r.err = errors.Join(r.err, err, diffErr, amendErr)
 	return after
 }
 

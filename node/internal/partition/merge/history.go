@@ -99,7 +99,9 @@ func (h history) since(f *fork) history { return history{forks: h.forks[slices.I
 // compact drops expired and finished forks. A fork that waits for nobody stays while others wait:
 // earlier forks need its notes, and later ones may fall back to its base.
 func (h history) compact(now time.Time) history {
-	h.merged = slices.DeleteFunc(slices.Clone(h.merged), func(b branch) bool { return now.Sub(b.AsOf) > recordLife })
+	h.merged = slices.DeleteFunc(slices.Clone(h.merged), func(b branch) bool {
+		return b.Final && now.Sub(b.AsOf) > recordLife // an open one may be old, but merged only now
+	})
 	for i, f := range slices.Backward(slices.Clone(h.forks)) {
 		if f.hasExpired(now) {
 			h = h.without(i)
