@@ -205,17 +205,19 @@ func TestMergeFromReturningDisks(t *testing.T) {
 // TestMergeKeepsUsageOfBothSides checks that both sides of a partition that lasts longer than Heal admit
 // requests, and that the usage of both is kept.
 func TestMergeKeepsUsageOfBothSides(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		l := newQuotas(t, 3, true)
-		heal := l.cut("n4", "n5")
-		time.Sleep(quotaHeal + 10*time.Second)
-		l.useAll("n1", "open", 20)
-		l.useAll("n4", "open", 3)
-		heal()
-		time.Sleep(10 * time.Second)
-		l.wantUsed("n2", "open", 123)
-		l.wantUsed("n2", "closed", 100)
-	})
+	for _, disks := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newQuotas(t, 3, disks)
+			heal := l.cut("n4", "n5")
+			time.Sleep(quotaHeal + 10*time.Second)
+			l.useAll("n1", "open", 20)
+			l.useAll("n4", "open", 3)
+			heal()
+			time.Sleep(10 * time.Second)
+			l.wantUsed("n2", "open", 123)
+			l.wantUsed("n2", "closed", 100)
+		})
+	}
 }
 
 // TestMergeKeepsRefunds: neither a refund just before a takeover nor one after it is undone.

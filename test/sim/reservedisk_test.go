@@ -248,18 +248,40 @@ func TestLateDisksBringTheirReservations(t *testing.T) {
 				time.Sleep(3 * time.Minute)
 				slow("n1", 2)
 				time.Sleep(late)
-				l.useAll("n1", "open", 7) // not on disk when n2, which also expects one node, bootstraps a cluster
 				for _, name := range names[1:] {
 					l.start(name)
 					time.Sleep(5 * time.Second)
 				}
-				l.wantUsed("n1", "open", 107)
 				l.wantUsed("n1", "llm", 203)
 				last("n1", 4)
 				l.wantUsed("n1", "llm", 107)
 			})
 		})
 	}
+}
+
+// Two nodes restart with Expect 1. The second recovers from the disk of the first, whose last usage is only in memory.
+func TestSecondFounderKeepsUnwrittenUsage(t *testing.T) {
+	machine.SkipRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		l := newQuotasAt(t, 1, fiveNodes[:3], func(c *node.Config) { c.Heal = quotaHeal })
+		settle := l.reserveAll(true, time.Hour)
+		time.Sleep(2 * time.Second)
+
+		l.kill()
+		l.begin("n1")
+		time.Sleep(10 * time.Second)
+		l.disks["n1"].fill(true)
+		l.useAll("n1", "open", 7)
+		settle("n1", 2)
+		for _, name := range fiveNodes[1:3] {
+			l.start(name)
+			time.Sleep(5 * time.Second)
+			l.disks["n1"].fill(false)
+		}
+		l.wantUsed("n1", "open", 107)
+		l.wantUsed("n1", "llm", 2)
+	})
 }
 
 // TestLateDisksAfterResetOfOneLimit: their reservations still count for the other limits of the key.

@@ -215,3 +215,16 @@ func TestSettledForkTakesNoBaseFromAfterItsTakeover(t *testing.T) {
 		}
 	}
 }
+
+// The lost owner may have become complete, and its usage since then is in no branch.
+func TestNestedForkAsksItsLostOwner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newBranchFixture(t)
+		h := x.side(100, 110).history
+		f := &fork{Lost: "b", Waiting: map[string]bool{"b": true, "c": true}, recovered: true}
+		x.makeProvisional(0, &h, f)
+		if want := map[string]bool{"b": false}; !reflect.DeepEqual(f.Waiting, want) {
+			t.Errorf("it waits for %v, want %v", f.Waiting, want)
+		}
+	})
+}
