@@ -97,7 +97,7 @@ func (r *round) answer(i int, answers []answer) {
 		}
 		r.err, complete = errors.Join(r.err, err), isPredecessor
 		s := state{version: v, batches: WithWallTimes(a.Memory, a.received), bills: a.Bills, history: h}
-		r.rebase(f, s.withoutBranches())
+		r.takeRemains(f, s.withoutBranches())
 	}
 	disks := make(map[string][]table.Batch)
 	states := make(map[string][]table.Batch)

@@ -228,3 +228,19 @@ func TestNestedForkAsksItsLostOwner(t *testing.T) {
 		}
 	})
 }
+
+// Another founder has recovered 4 of a branch's 10 tokens from disk, and has admitted 30 more.
+func TestStateWithPartOfBranchKeepsTheRest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := newBranchFixture(t)
+		r := x.newRound(0, x.side(490, 500, 500).history)
+		nested := r.forks[1]
+		nested.Nested = true
+		s := x.side(524)
+		s.provisional = 0
+		s.merged = branches{r.branchAt(x.side(490, 494), 0, false)}
+		r.takeRemains(nested, s)
+		r.recordBranches(true)
+		x.wantUsed(530)
+	})
+}

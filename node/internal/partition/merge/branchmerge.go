@@ -86,7 +86,12 @@ func (r *round) mergeBranch(s state, f *fork, b branch, resets *resets) {
 	// The last requests of the branch may have been repeated at the owner that took over from it.
 	isSuccessor := func(own *fork) bool { return own.Branch && own.Began.After(f.Began) }
 	if i := slices.IndexFunc(r.forks, isSuccessor); i >= 0 {
-		maps.Copy(d.Repeats, r.repeatsSince(r.forks[i]))
+		for number, repeat := range r.repeatsSince(r.forks[i]) {
+			// An unrelated side may have noted only the estimate of what the branch has settled.
+			if _, isNoted := d.Repeats[number]; !isNoted || r.has(f) {
+				d.Repeats[number] = repeat
+			}
+		}
 		for _, later := range r.forks[i:] {
 			later.filter(corrections, s.bills)
 		}

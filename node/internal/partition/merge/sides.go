@@ -78,6 +78,25 @@ func (s state) withoutBranches() state {
 	return s
 }
 
+// takeRemains advances f to s. If s has only a part of the branch before f, the anchor advances instead:
+// f would undo the rest, and a settlement cannot be undone.
+func (r *round) takeRemains(f *fork, s state) {
+	i := slices.Index(r.forks, f)
+	if !f.Nested || i <= 0 || !r.forks[i-1].Branch {
+		r.rebase(f, s)
+		return
+	}
+	record, _ := s.merged.find(r.forks[i-1].branchID())
+	switch anchor := r.anchor(); {
+	case record.Final, anchor == f:
+		r.rebase(f, s)
+	case f.isBranch() && anchor != nil && s.AsOf.After(anchor.Known.AsOf):
+		s.Copy = anchor.Known.Copy
+		s.Line = anchor.Known.Line
+		r.rebase(anchor, s)
+	}
+}
+
 // isPastBranchPoint reports whether the base of f has usage from after the first branch of other began.
 // Without its branches, other would undo that usage.
 func (r *round) isPastBranchPoint(f *fork, other history) bool {
