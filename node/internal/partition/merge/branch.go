@@ -32,7 +32,7 @@ type branchID struct {
 	Owner uint32 // a hash of its name
 }
 
-// A branchVersion says how much of a branch a state has.
+// A branchVersion identifies a branch at one point in time.
 type branchVersion struct {
 	branchID
 	AsOf  time.Time
@@ -58,7 +58,7 @@ func (f *fork) isBranch() bool { return f.Branch && !f.Settled }
 
 func (h history) hasBranch() bool { return slices.ContainsFunc(h.forks, (*fork).isBranch) }
 
-// versionAt returns the version of the branch that fork i starts. isFinal says that s is its owner's last state.
+// versionAt returns the version of the branch that fork i starts. isFinal is true if s is its owner's last state.
 func (s state) versionAt(i int, isFinal bool) branchVersion {
 	f := s.forks[i]
 	if i == len(s.forks)-1 {

@@ -13,7 +13,7 @@ import (
 )
 
 // recordBranches records the partition's own branches. Call it when the partition becomes complete.
-// isUnused says that the last branch is empty, as after most restarts, and needs no record.
+// isUnused is true if the last branch is empty, as after most restarts, and needs no record.
 func (r *round) recordBranches(isUnused bool) {
 	if !r.hasBranch() {
 		return

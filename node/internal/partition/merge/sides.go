@@ -42,7 +42,7 @@ func (q *query) wants(r *remains) bool {
 		return true
 	}
 	h, _ := r.ledger.Log.history() // the asker reports the damage
-	// Apart from its branches, it has only the base of a takeover, which is older than its version says.
+	// Without its branches, only the base of a takeover is left, which is older than the version of r.
 	if i := slices.IndexFunc(h.forks, (*fork).isBranch); i >= 0 && !h.forks[i].Kept {
 		return false
 	}
