@@ -111,6 +111,41 @@ func TestBranchThatArrivesBothWaysCountsOnce(t *testing.T) {
 	}
 }
 
+func TestBranchIsMergedBeyondTheTableBound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const keys = 30_000
+		x := newBranchFixture(t)
+		usage := table.Correction{Limits: testQuota}
+		for i := range uint64(keys) {
+			id := bucket.ID{Hi: (i + 1) * 0x9e3779b97f4a7c15, Lo: (i + 1) * 0xc2b2ae3d27d4eb4f}
+			usage.Keys = append(usage.Keys, table.KeyCorrection{ID: id, Costs: []int64{3}})
+		}
+		s := x.side(100, 120)
+		var err error
+		if s.batches, err = x.cfg.Owned.Amend(s.batches, []table.Correction{usage}, x.cfg.Now(), time.Now()); err != nil {
+			t.Fatal(err)
+		}
+		x.offer(s)
+		x.offer(s)
+		if x.cfg.Owned.Bytes() <= x.cfg.Owned.MaxBytes() {
+			t.Errorf("the table has only %d bytes, so it is not full", x.cfg.Owned.Bytes())
+		}
+		merged, err := x.cfg.Owned.Diff(table.Divergence{After: x.snapshot(x.cfg.Owned, 0)}, x.cfg.Now(), time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		keysByUsage := make(map[int64]int)
+		for _, c := range merged {
+			for _, k := range c.Keys {
+				keysByUsage[k.Costs[0]]++
+			}
+		}
+		if want := map[int64]int{3: keys, 520: 1}; !reflect.DeepEqual(keysByUsage, want) {
+			t.Errorf("keys by usage: got %v, want %v", keysByUsage, want)
+		}
+	})
+}
+
 func TestBranchesWait(t *testing.T) {
 	for name, prepare := range map[string]func(branchFixture){
 		"for a complete partition": func(x branchFixture) { x.store(0, x.side(1, 1).history) },
