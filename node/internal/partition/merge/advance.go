@@ -168,6 +168,7 @@ func (r *round) replace(f *fork, s state) {
 	i := slices.Index(r.forks, f)
 	former := append(slices.Clone(r.forks[:i]), new(*f))
 	s.batches = r.finalState(s.batches)
+	r.since(f).dropBillsMergedBy(s)
 	r.correct(f, r.diff(f, f.included(), s), slices.Concat(s.bills, s.merged.bills()))
 	r.merged = r.merged.with(s.merged...)
 	f.base = s.batches

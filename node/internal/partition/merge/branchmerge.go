@@ -39,6 +39,16 @@ func (r *round) recordBranches(isUnused bool) {
 	}
 }
 
+// dropBillsMergedBy drops the notes of the bills that s has from a branch of h. recordBranches subtracts
+// such a branch whole, so its bills would be lost if their notes cancelled them too.
+func (h history) dropBillsMergedBy(s state) {
+	for _, f := range h.forks {
+		if _, isMerged := s.merged.find(f.branchID()); isMerged && f.isBranch() {
+			f.dropBills(s.bills)
+		}
+	}
+}
+
 // undo subtracts a version of the branch of f. It omits the numbered operations, which count only once anyway.
 func (r *round) undo(f *fork, b branch) {
 	d := table.Divergence{Before: b.Before, After: b.After, Repeats: r.repeatsSince(f), OwnerLost: true}

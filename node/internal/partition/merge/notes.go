@@ -92,6 +92,11 @@ func (f *fork) filter(corrections []table.Correction, bills Bills) {
 			return slices.ContainsFunc(prefixes, func(n *note) bool { return k.ID.Hi&n.number == n.ID.Hi })
 		})
 	}
+	f.dropBills(bills)
+}
+
+// dropBills drops the notes of some bills.
+func (f *fork) dropBills(bills Bills) {
 	f.notes = slices.DeleteFunc(f.notes, func(n note) bool { return n.kind == noteBill && bills.has(n.debtor, n.number) })
 }
 
