@@ -194,7 +194,7 @@ func compileIn(t *testing.T, module, source string) string {
 func tryProgram(t *testing.T, dir string, env ...string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	cmd := apart(ctx, t, `go get . && go build -o program .
+	cmd := apart(ctx, t, `go build -o program .
 ./program &
 until curl -s -o /dev/null 127.0.0.1:8080/; do sleep 0.05; done
 for i in 1 2 3; do curl -s -D - 127.0.0.1:8080/; done
