@@ -29,15 +29,8 @@ type largeRun struct {
 	groups     []*fleetGroup
 	keys       atomic.Int64
 
-	killedOwners []killedOwner // by rollouts, oldest first
-
 	costMu sync.Mutex
 	cost   eventCost
-}
-
-type killedOwner struct {
-	at      time.Time
-	members int // of its list
 }
 
 // An eventCost is what an event has cost.
@@ -119,11 +112,7 @@ func (r *largeRun) roll(graceful bool) {
 	for progress := time.Now(); time.Since(progress) < 2*time.Minute; time.Sleep(100 * ms) {
 		ready := len(r.where(func(in *instance) bool { return in.build == build && in.started }))
 		for range min(step, len(old)-max(0, n-n/4-ready)) {
-			victim := old[len(old)-1]
-			if s := victim.Status(); !graceful && s.State != "guest" {
-				r.killedOwners = append(r.killedOwners, killedOwner{time.Now(), s.Members})
-			}
-			r.stop(victim, graceful)
+			r.stop(old[len(old)-1], graceful)
 			old = old[:len(old)-1]
 			progress = time.Now()
 		}
