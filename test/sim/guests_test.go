@@ -359,3 +359,23 @@ func (r *largeRun) randomEvent(dice *rand.Rand) {
 		r.t.Errorf("%d counts are lost", c.lost)
 	}
 }
+
+// A rollout stops an old instance for each new one that is ready, so a wave must not become ready at once.
+func TestGuestsBecomeReadyInTurn(t *testing.T) {
+	withGuests(t, "", func(t *testing.T, r *largeRun, _, _ []*instance) {
+		const size = 20
+		for range size - len(r.running()) {
+			r.create("1", time.Second)
+		}
+		for range 6 {
+			before := len(r.running())
+			time.Sleep(2 * time.Second)
+			if n := len(r.running()) - before; n > size/4 {
+				t.Errorf("%d of %d instances became ready within 2 s, want at most a quarter", n, size)
+			}
+		}
+		if n := len(r.running()); n != size {
+			t.Errorf("%d instances are ready after 12 s, want %d", n, size)
+		}
+	})
+}
