@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
+
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/test/machine"
@@ -360,22 +362,38 @@ func (r *largeRun) randomEvent(dice *rand.Rand) {
 	}
 }
 
-// A rollout stops an old instance for each new one that is ready, so a wave must not become ready at once.
+// A rollout stops an old instance for each new one that is ready, so a wave of guests must not become ready at
+// once. Owners must not wait, because an aborted rollout kills unready instances without a handoff.
 func TestGuestsBecomeReadyInTurn(t *testing.T) {
 	withGuests(t, "", func(t *testing.T, r *largeRun, _, _ []*instance) {
-		const size = 20
-		for range size - len(r.running()) {
-			r.create("1", time.Second)
+		const size, interval = 20, 2 * time.Second
+		r.names = make([]string, len(r.all))
+		for i := 0; len(r.names) < size; i++ {
+			wantRank := uint64(1023)
+			if len(r.names) == size-1 { // only the last to start gets a seat
+				wantRank = 0
+			}
+			if name := fmt.Sprint("web-1-", i); xxhash.Sum64String(name)>>54 == wantRank {
+				r.names = append(r.names, name)
+			}
 		}
-		for range 6 {
+		var last *instance
+		for range size - len(r.running()) {
+			last = r.create("1", 0)
+			time.Sleep(ms)
+		}
+		for elapsed := interval; elapsed <= 10*time.Second; elapsed += interval {
 			before := len(r.running())
-			time.Sleep(2 * time.Second)
+			time.Sleep(interval)
 			if n := len(r.running()) - before; n > size/4 {
-				t.Errorf("%d of %d instances became ready within 2 s, want at most a quarter", n, size)
+				t.Errorf("%d of %d instances became ready within %v, want at most a quarter", n, size, interval)
+			}
+			if owners, _ := r.roles(); elapsed > interval && !slices.Contains(owners, last) {
+				t.Errorf("the new owner is not ready after %v", elapsed)
 			}
 		}
 		if n := len(r.running()); n != size {
-			t.Errorf("%d instances are ready after 12 s, want %d", n, size)
+			t.Errorf("%d instances are ready after 10 s, want %d", n, size)
 		}
 	})
 }
