@@ -33,8 +33,12 @@ const Fourth = "80c86c54046c477dff84de1d61f49c4ee5719123"
 // otherwise version 2.
 const Fifth = "f577c682059b291f80b7ef6990dacfd9fddc601f"
 
+// Sixth speaks peer frames up to version 16. Its clusters have version 4 if they are finalized, and
+// otherwise version 2 or 3.
+const Sixth = "33727ffad1ac2c2e799982b8a59f10eaeaa20cad"
+
 // Last is the only release that test/run --full builds.
-const Last = Fifth
+const Last = Sixth
 
 // OldestPeer is the oldest release whose nodes work in one cluster with nodes of this version.
 const OldestPeer = Fourth
@@ -42,7 +46,7 @@ const OldestPeer = Fourth
 // Commits are the releases that this version stays compatible with, oldest first. Programs that
 // compile against one of them keep compiling, its clients keep working, and its data directories
 // and backups can be opened. Append each new release, and update [Last].
-var Commits = []string{First, Second, Third, Fourth, Fifth}
+var Commits = []string{First, Second, Third, Fourth, Fifth, Sixth}
 
 // Since returns a release and all later ones.
 func Since(commit string) []string { return Commits[slices.Index(Commits, commit):] }
