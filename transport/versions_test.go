@@ -24,10 +24,10 @@ func versionsMeet(t *testing.T, w world) {
 		"a newer dialer":       {versions{0, 17}, none, 16, nil},
 		"a newer node dialed":  {none, versions{0, 17}, 16, nil},
 		"both newer":           {versions{0, 18}, versions{0, 17}, 17, nil},
-		"an older dialer":      {versions{8, 9}, none, 0, []string{"8 to 9", "14 to 16", "update the older node"}},
-		"an older node dialed": {none, versions{8, 9}, 0, []string{"8 to 9", "14 to 16", "update the older node"}},
+		"an older dialer":      {versions{8, 9}, none, 0, []string{"8 to 9", "14 to 17", "update the older node"}},
+		"an older node dialed": {none, versions{8, 9}, 0, []string{"8 to 9", "14 to 17", "update the older node"}},
 		"the version before":   {versions{13, 14}, none, 14, nil},
-		"a far newer one":      {versions{17, 17}, none, 0, []string{"17 to 17", "14 to 16", "update the older node"}},
+		"a far newer one":      {versions{18, 18}, none, 0, []string{"18 to 18", "14 to 17", "update the older node"}},
 	} {
 		own, other := hello("n1x"), hello("n2x")
 		own.MinVersion, own.MaxVersion = c.dialed.lowest, c.dialed.highest

@@ -20,25 +20,29 @@ const apidiff = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5
 var accepted = map[string]map[string]string{
 	"5ffbfd2": {
 		"./transport.MinVersion: value changed from 8 to 14":  framesChange,
-		"./transport.MaxVersion: value changed from 10 to 16": framesChange,
+		"./transport.MaxVersion: value changed from 10 to 17": framesChange,
 	},
 	"d8053e0": {
 		"./transport.MinVersion: value changed from 10 to 14": framesChange,
-		"./transport.MaxVersion: value changed from 12 to 16": framesChange,
+		"./transport.MaxVersion: value changed from 12 to 17": framesChange,
 	},
 	"4d5d42a": {
 		"./transport.MinVersion: value changed from 10 to 14":    framesChange,
-		"./transport.MaxVersion: value changed from 13 to 16":    framesChange,
-		"./node.LatestClusterVersion: value changed from 1 to 4": versionChange,
+		"./transport.MaxVersion: value changed from 13 to 17":    framesChange,
+		"./node.LatestClusterVersion: value changed from 1 to 5": versionChange,
 	},
 	"80c86c5": {
 		"./transport.MinVersion: value changed from 13 to 14":    framesChange,
-		"./transport.MaxVersion: value changed from 14 to 16":    framesChange,
-		"./node.LatestClusterVersion: value changed from 2 to 4": versionChange,
+		"./transport.MaxVersion: value changed from 14 to 17":    framesChange,
+		"./node.LatestClusterVersion: value changed from 2 to 5": versionChange,
 	},
 	"f577c68": {
-		"./transport.MaxVersion: value changed from 15 to 16":    framesChange,
-		"./node.LatestClusterVersion: value changed from 3 to 4": versionChange,
+		"./transport.MaxVersion: value changed from 15 to 17":    framesChange,
+		"./node.LatestClusterVersion: value changed from 3 to 5": versionChange,
+	},
+	"33727ff": {
+		"./transport.MaxVersion: value changed from 16 to 17":    framesChange,
+		"./node.LatestClusterVersion: value changed from 4 to 5": versionChange,
 	},
 }
 

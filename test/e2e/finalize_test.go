@@ -185,14 +185,14 @@ func testFinalizeUpgrade(t *testing.T, from origin) {
 	doctor := at("doctor")
 	doctor.wants(t, doctor.code, "note: versions", "drossel upgrade finalize")
 	step("finalizing", func() {
-		at("upgrade", "finalize", "--reason", "stable").wants(t, 0, "finalized the cluster at version 4")
+		at("upgrade", "finalize", "--reason", "stable").wants(t, 0, "finalized the cluster at version 5")
 		at("upgrade", "finalize").wants(t, 0, "nothing changed")
 	})
 	at("upgrade", "status", "--json").wants(t, 0, `"finalized":true`, `"kept":true`)
 	at("audit", "--json").wants(t, 0, `"action":"upgrade.finalize"`, `"reason":"stable"`)
 	for _, d := range nodes {
-		if got := s.client.metrics(t, d)["drossel_cluster_version"]; got != 4 {
-			t.Errorf("drossel_cluster_version is %v at %s, want 4", got, d.name)
+		if got := s.client.metrics(t, d)["drossel_cluster_version"]; got != 5 {
+			t.Errorf("drossel_cluster_version is %v at %s, want 5", got, d.name)
 		}
 		if line := d.line("level=ERROR"); line != "" {
 			t.Error(line)
@@ -211,7 +211,7 @@ func TestReleasesAreKeptOut(t *testing.T) {
 			old := command{program: released(t, commit)}
 			dir, export := t.TempDir(), filepath.Join(t.TempDir(), "state")
 			d := startSwift(t, "--name", "new", "--data-dir", dir, "--unfinalized")
-			run(t, "upgrade", "finalize", "--addr", d.http).wants(t, 0, "finalized the cluster at version 4")
+			run(t, "upgrade", "finalize", "--addr", d.http).wants(t, 0, "finalized the cluster at version 5")
 			late := old.start(t, "--name", "old", "--join", d.gossip, "--join-timeout", "1s")
 			d.logged(t, "refused a node of an older release", "upgrade that node", "peer=old")
 			late.logged(t, "update the older node")
@@ -223,7 +223,7 @@ func TestReleasesAreKeptOut(t *testing.T) {
 
 			old.run(t, "serve", "--data-dir", dir, "--gossip", "127.0.0.1:0", "--grpc", "", "--http", "127.0.0.1:0").
 				wants(t, 1, "cannot be rolled back", "run a newer release")
-			run(t, "state", "export", dir, export).wants(t, 0, "cluster   version 4", "policies  0 revisions")
+			run(t, "state", "export", dir, export).wants(t, 0, "cluster   version 5", "policies  0 revisions")
 			advice := "use the release that wrote it"
 			if !slices.Contains(release.Since(release.Third), commit) {
 				advice = "use the program that has written it"
@@ -251,7 +251,7 @@ func TestDataOfReleasesIsUnfinalized(t *testing.T) {
 			version := fmt.Sprint("version ", from.continuesAt())
 			for _, dir := range []string{dir, imported} {
 				d := startSwift(t, "--data-dir", dir)
-				run(t, "upgrade", "status", "--addr", d.http).wants(t, 0, version+" of 4: not finalized")
+				run(t, "upgrade", "status", "--addr", d.http).wants(t, 0, version+" of 5: not finalized")
 				d.terminate(t)
 				last.run(t, "state", "verify", dir).wants(t, 0, "cluster   "+version)
 				last.run(t, "state", "import", command{}.export(t, dir), t.TempDir()).wants(t, 0, "cluster   "+version)

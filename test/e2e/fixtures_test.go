@@ -230,7 +230,7 @@ func (f *fixture) verifyDaemon(t *testing.T, data string, operatorData bool) {
 			t.Errorf("own-%d has a limit of %d, want %d", i, a.Limit, 100+i)
 		}
 	}
-	n.run(t, "upgrade", "status").wants(t, 0, "cluster version 2 of 4: not finalized")
+	n.run(t, "upgrade", "status").wants(t, 0, "cluster version 2 of 5: not finalized")
 	if f.from.hasCredits() { // the payment is remembered, so repeating it adds nothing
 		n.run(t, "credit", "add", "prepaid", "ann", "1000", "--id", "pay-1").wants(t, 0)
 		if a := client.check(t, n.daemon, object{"policy": "prepaid", "key": "ann"}); a.Remaining != 1000+200-70-1 {
