@@ -217,6 +217,7 @@ func TestFounderYields(t *testing.T) {
 		stored   uint32 // the version on the other member's disk
 		want     uint32
 	}{
+		"0.6, finalized":      {frames: 16, stored: 4, meetAt: 2 * time.Minute, want: 4},
 		"0.5, finalized":      {frames: 15, stored: 3, meetAt: 2 * time.Minute, want: 3},
 		"0.5, unfinalized":    {frames: 15, meetAt: 2 * time.Minute, want: previousVersion},
 		"older release":       {frames: previousFrames, meetAt: 2 * time.Minute, want: previousVersion},
@@ -254,7 +255,7 @@ func TestFounderYields(t *testing.T) {
 				member.cl.Peers.Update([]ring.Member{{ID: "founder", Boot: 1, Peer: "founder", State: ring.Active}},
 					func(string) bool { return true })
 				sleepUntil(c.meetAt + 10*time.Second)
-				if _, err := member.cl.Peers.Call(t.Context(), "founder", transport.AskStatus, nil); err != nil && c.frames == 15 {
+				if _, err := member.cl.Peers.Call(t.Context(), "founder", transport.AskStatus, nil); err != nil && c.frames >= 15 {
 					t.Errorf("the founder does not answer a node that it has not dialed, such as a guest: %v", err)
 				}
 				member.cl.NotifyChanged()
@@ -432,10 +433,12 @@ func TestFinalizeVersion(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		wantClusterVersion(t, previousVersion, n1, n2, n3) // the number of an earlier upgrade has no effect
 
-		n1.Close()
-		n1 = upgraded("n1", 3) // as in a program that was written for release 0.5
-		time.Sleep(2 * time.Minute)
-		wantClusterVersion(t, 3, n1, n2, n3)
+		for _, version := range []uint32{3, 4} { // as in programs that were written for releases 0.5 and 0.6
+			n1.Close()
+			n1 = upgraded("n1", version)
+			time.Sleep(2 * time.Minute)
+			wantClusterVersion(t, version, n1, n2, n3)
+		}
 
 		n1.Close()
 		n1 = upgraded("n1", LatestClusterVersion)

@@ -21,9 +21,9 @@ func versionsMeet(t *testing.T, w world) {
 		names          []string // by the refusal
 	}{
 		"this build":           {none, none, transport.MaxVersion, nil},
-		"a newer dialer":       {versions{0, 17}, none, 16, nil},
-		"a newer node dialed":  {none, versions{0, 17}, 16, nil},
-		"both newer":           {versions{0, 18}, versions{0, 17}, 17, nil},
+		"a newer dialer":       {versions{0, 18}, none, 17, nil},
+		"a newer node dialed":  {none, versions{0, 18}, 17, nil},
+		"both newer":           {versions{0, 19}, versions{0, 18}, 18, nil},
 		"an older dialer":      {versions{8, 9}, none, 0, []string{"8 to 9", "14 to 17", "update the older node"}},
 		"an older node dialed": {none, versions{8, 9}, 0, []string{"8 to 9", "14 to 17", "update the older node"}},
 		"the version before":   {versions{13, 14}, none, 14, nil},
