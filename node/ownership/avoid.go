@@ -10,9 +10,6 @@ import (
 // It has no effect while all candidates are avoided. Members need not agree on it: a partition moves only
 // if its owner and its target do.
 func (m *Machine) Avoid(id string, until bucket.Instant) {
-	if m.avoided == nil {
-		m.avoided = make(map[string]bucket.Instant)
-	}
 	m.avoided[id] = until
 	m.output.Changed = true
 }

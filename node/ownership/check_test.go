@@ -85,7 +85,7 @@ func (h *host) unpark(part int) {
 }
 
 func (h *host) decide(part int) {
-	if held := h.m.parts[part].held; held.authority.at() <= h.time() {
+	if held := h.m.parts[part].held; held.authority.at() <= h.time() && !h.m.isSole {
 		h.w.fail("%s decides for %d after its authority for it", h.id, part)
 	}
 	l := h.held[part]

@@ -5,9 +5,12 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
+
+	"github.com/drossel-dev/drossel/node/internal/base/pace"
 )
 
 func TestRoundTrips(t *testing.T) {
@@ -34,6 +37,20 @@ func drawn[T any, P interface {
 	return rapid.Custom(func(t *rapid.T) Message {
 		v := made.Draw(t, "message")
 		return P(&v)
+	})
+}
+
+func drawnExtended() *rapid.Generator[Message] {
+	heartbeat := drawn[Heartbeat]()
+	slack := rapid.Int64Range(0, int64(pace.MaxSlack))
+	return rapid.Custom(func(t *rapid.T) Message {
+		return &extendedBeat{heartbeat.Draw(t, "heartbeat").(*Heartbeat), leaseTerms{
+			extended:  rapid.Bool().Draw(t, "extended"),
+			extension: time.Duration(slack.Draw(t, "extension")),
+			basis:     rapid.Uint64().Draw(t, "basis"),
+			slack:     time.Duration(slack.Draw(t, "slack")),
+			yields:    rapid.Bool().Draw(t, "yields"),
+		}}
 	})
 }
 

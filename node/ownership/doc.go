@@ -13,7 +13,8 @@
 //   - An incarnation is one life of a node, see [Member].
 //   - A [Claim] asserts ownership of a partition. Its term is a fencing token.
 //   - Authority is the lease under which a node decides checks. It lasts for one fence (see
-//     [Fence]) from the sending of a heartbeat that a quorum has acknowledged.
+//     [Fence]) from the sending of a heartbeat that a quorum has acknowledged. A busy node asks for
+//     an extension.
 //   - An heir is the member that is elected to take over a partition of a lost owner.
 //   - A copy is a replica of a partition's state.
 //   - A lineage (Line in exported names) is a chain of lists. Members that recover from the loss of

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/node/internal/base/pace"
 	"github.com/drossel-dev/drossel/node/internal/base/seat"
 )
 
@@ -20,6 +21,7 @@ type informed struct {
 	active      bool
 	memberAt    bucket.Instant // when the informant last heard or was a member
 	quorumUntil bucket.Instant
+	patience    time.Duration // of the informant
 }
 
 // follows reports whether this node has its routes from an informant.
@@ -43,6 +45,9 @@ func (m machineSeat) RoutesSince(now bucket.Instant, since seat.Cursor) (r seat.
 		if !m.Member() || m.silent[id] {
 			r.Silent = append(r.Silent, id)
 		}
+	}
+	if m.pacing.extensions == pace.Allowed {
+		r.Patience = m.pacing.patience
 	}
 	if !r.Continues(since) {
 		since = seat.Cursor{}
@@ -93,7 +98,8 @@ func (m machineSeat) Follow(now bucket.Instant, since seat.Cursor, r seat.Routes
 		in.memberAt = now
 	}
 	if r.Quorum {
-		in.quorumUntil = now + bucket.Instant(routesTTL)
+		in.patience = min(r.Patience, pace.MaxSlack)
+		in.quorumUntil = now + bucket.Instant(routesTTL+max(in.patience, m.pacing.slack))
 	}
 	m.step(now)
 	return true

@@ -21,7 +21,8 @@ func TestMutants(t *testing.T) {
 	var all []mutate.Mutant
 	for _, m := range mutants {
 		broken := mutate.Mutant{Rule: m.rule, Test: m.test, Args: []string{"-rapid.nofailfile"}}
-		if strings.HasPrefix(m.test, scenes) || m.test == "TestFleetHasOneDecider" { // most are found out in the first few runs
+		if strings.HasPrefix(m.test, scenes) || m.test == "TestFleetHasOneDecider" || m.test == "TestBusyHistories" {
+			// Most are found out in the first few runs.
 			broken.Args = append(broken.Args, "-ownership.runs", "400", "-ownership.first")
 		}
 		for _, e := range m.edits {

@@ -40,14 +40,17 @@ func (m *Machine) removalOf(id string) Change {
 
 // isOverdue reports whether a silent member should be removed.
 func (m *Machine) isOverdue(now bucket.Instant, id string) bool {
-	last := m.heard[id].at
+	h := m.heard[id]
+	last := h.at
 	replaced := m.replacementAt > last
 	switch {
 	case m.cfg.Forget > 0 && now-last > bucket.Instant(m.cfg.Forget):
 		return true
 	case m.cfg.Removal == RemoveNone, m.cfg.Removal == RemoveReplaced && !replaced:
 		return false
-	case now-last <= bucket.Instant(promptRemoval)+m.grace(now), now < m.strain.backlogUntil:
+	case now-last <= bucket.Instant(promptRemoval)+m.grace(&h), now < m.backlogUntil:
+		return false
+	case m.outage.explainsSilence(now):
 		return false
 	case len(m.list.members) <= 3 && !replaced && !m.isDelisted(now, id):
 		return false // two members need the same quorum as three, and have no vote to spare

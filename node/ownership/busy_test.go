@@ -1,0 +1,220 @@
+package ownership
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
+)
+
+// newBusyWorld returns n settled members of cluster version 5, for which each message takes some time.
+func newBusyWorld(n int, cost time.Duration) *world {
+	w := newWorld(worldConfig{
+		seed: 1, partitions: 16, capacity: 5, rate: 1, load: 2, least: ms / 5, most: 2 * ms, drift: 0.01,
+		unreachable: "deny", forget: 60 * sec, settle: sec,
+	})
+	w.finalizedAt = make(map[string]time.Duration)
+	w.boot(n)
+	for _, h := range w.hosts {
+		h.cpu.cost = cost
+	}
+	w.run(2 * sec)
+	return w
+}
+
+func (w *world) setLag(lag time.Duration) {
+	for _, h := range w.hosts {
+		h.cpu.lag = lag
+	}
+}
+
+// staysSettled reports whether each partition has one decider for the given time.
+func (w *world) staysSettled(d time.Duration) bool {
+	return !w.runUntil(d, func() bool { return w.unsettled() != "" })
+}
+
+func TestBusyMembersKeepDeciding(t *testing.T) {
+	for _, lag := range []time.Duration{300 * ms, 2 * sec} {
+		w := newBusyWorld(3, ms/10)
+		w.setLag(lag)
+		w.run(w.now + 3*lag)
+		if !w.staysSettled(20*sec) || w.losses() > 0 {
+			t.Errorf("lag %v: %d losses; %s", lag, w.losses(), w.unsettled())
+		}
+		w.setLag(0)
+		w.run(w.now + 25*sec) // the slack falls, and the longest lease ends
+		w.crash(name(0))
+		w.eventually(t, 500*ms)
+		w.sound(t)
+	}
+}
+
+func TestCrashOfBusyMember(t *testing.T) {
+	w := newBusyWorld(3, ms/10)
+	w.setLag(200 * ms)
+	w.run(w.now + 5*sec)
+	w.crash(name(0))
+	w.eventually(t, 2800*ms+10*200*ms) // the lease, and five round trips
+	w.sound(t)
+}
+
+func TestBriefOutageCostsNoPartition(t *testing.T) {
+	w := newBusyWorld(12, ms/2)
+	for i, a := range w.ids {
+		for _, b := range w.ids[:i] {
+			w.both(a, b, true)
+			w.after(w.between(1500*ms, 2500*ms), func() { w.both(a, b, false) })
+		}
+	}
+	w.run(w.now + 2500*ms)
+	w.eventually(t, sec)
+	if !w.staysSettled(4*sec) || w.losses() > 0 {
+		t.Errorf("%d losses; %s", w.losses(), w.unsettled())
+	}
+}
+
+func TestQuestionsBackOff(t *testing.T) {
+	v := newVoting(t, "a", "b", "c")
+	v.learnClaim(v.now, 0, Claim{Epoch{1, 10}, "c"})
+	v.learnClaim(v.now, 1, Claim{Epoch{1, 10}, "c"})
+	asked := make(map[string]int)
+	for range 1000 {
+		v.after(10 * ms)
+		v.Receive(v.now, "b", v.names())
+		v.Tick(v.now)
+		for _, e := range v.Take().Send {
+			if _, ok := e.Message.(*Ask); ok {
+				asked[e.To]++
+			}
+		}
+	}
+	if asked["b"] < 20 || asked["b"] > 50 || asked["c"] > 0 {
+		t.Errorf("questions in 10 s: %v, want 20 to 50 for b, and none for the silent c", asked)
+	}
+}
+
+func TestSlowMemberYields(t *testing.T) {
+	w := newBusyWorld(3, ms/10)
+	slow := w.hosts[name(0)]
+	share := slow.m.Holdings()
+	for range 3 { // bursts of load
+		slow.cpu.lag = 300 * ms
+		w.run(w.now + 8*sec)
+		if held, patience := slow.m.Holdings(), w.hosts[name(1)].m.pacing.patience; held > 0 || patience > 0 {
+			t.Fatalf("the slow member holds %d partitions, and another waits %v longer", held, patience)
+		}
+		slow.cpu.lag = 0
+		w.run(w.now + 15*sec)
+	}
+	w.run(w.now + 20*sec)
+	if c := slow.m.Counters(); int(c.Given) != share || int(c.Received) != share || w.losses() > 0 {
+		t.Errorf("%+v and %d losses, want %d partitions to move once each way", c, w.losses(), share)
+	}
+	w.sound(t)
+}
+
+func TestBusyMembersAreReplaced(t *testing.T) {
+	w := newBusyWorld(3, ms/10)
+	for i := range 3 {
+		w.setLag(500 * ms)
+		w.start(name(10 + i))
+		w.eventually(t, 10*sec)
+		w.leave(name(i))
+		w.eventually(t, 15*sec)
+	}
+	if w.losses() > 0 {
+		t.Errorf("%d losses", w.losses())
+	}
+	w.sound(t)
+}
+
+// TestBusyHistories mixes lag, wrong estimates of it, restarts, list changes, partitions and finalizing. No partition
+// may have two deciders, and each must have one in the end.
+func TestBusyHistories(t *testing.T) {
+	for i := range uint64(cmp.Or(*runsFlag, machine.Seeds(3, 10, 1000))) {
+		cfg := flagged(*seedFlag + i)
+		cfg.load = 0
+		cfg.tracing = *traceFlag
+		w := newWorld(cfg)
+		playBusyHistory(w, rand.New(rand.NewPCG(cfg.seed, 2)))
+		w.heal()
+		for _, h := range w.hosts {
+			h.cpu.lag = 0
+			h.cpu.reported = 0
+		}
+		if !w.runUntil(60*sec, func() bool { return w.unsettled() == "" }) && !w.hopeless() {
+			w.fail("not settled: %s", w.unsettled())
+		}
+		if w.wrong == "" {
+			continue
+		}
+		t.Errorf("%s\nseed %d: %s", strings.Join(w.trace, "\n"), cfg.seed, w.wrong)
+		if *firstFlag {
+			return
+		}
+	}
+}
+
+func playBusyHistory(w *world, r *rand.Rand) {
+	n := 3 + r.IntN(3)
+	w.finalizedAt = make(map[string]time.Duration)
+	if r.IntN(4) == 0 {
+		for i := range n {
+			w.finalizedAt[name(i)] = span(r, 0, 6000)
+		}
+	}
+	w.cfg.join = time.Hour // a second founding would be a second cluster
+	w.boot(n)
+	next := 100
+	restart := func(id string) {
+		w.crash(id)
+		w.after(span(r, 5, 1000), func() { w.restart(id) })
+	}
+	join := func() {
+		next++
+		w.start(name(next)).cpu.cost = ms / 10
+	}
+	for _, h := range w.hosts {
+		h.cpu.cost = ms / 10
+	}
+	for range 6 + r.IntN(8) {
+		w.run(w.now + span(r, 600, 2500))
+		living := w.living()
+		if len(living) == 0 {
+			continue
+		}
+		id := pick(r, living)
+		switch r.IntN(8) {
+		case 0:
+			w.setLag(span(r, 0, 800))
+		case 1:
+			w.hosts[id].cpu.lag = span(r, 0, 2000)
+		case 2:
+			restart(id)
+		case 3:
+			join()
+		case 4:
+			if len(living) > 3 {
+				w.leave(id)
+			}
+		case 5:
+			w.pause(id, span(r, 100, 3000))
+		default: // a member is cut off with a long lease, and its voters restart or are outnumbered
+			w.hosts[id].cpu.reported = span(r, 100, 1500)
+			w.run(w.now + span(r, 5, 300))
+			restarts := r.IntN(2) == 0
+			for _, other := range except(living, id) {
+				if restarts {
+					restart(other)
+				} else if next < 106 {
+					join()
+				}
+			}
+			w.splitFor(only(id), span(r, 2000, 10000))
+		}
+	}
+	w.run(w.now + 10*sec)
+}

@@ -1,0 +1,42 @@
+package ownership
+
+import (
+	"time"
+
+	"github.com/drossel-dev/drossel/node/internal/base/pace"
+)
+
+// A cpu makes the work of a host take time. The zero value is infinitely fast. As in a Go process, timers
+// overtake the messages that wait.
+type cpu struct {
+	lag      time.Duration // a message waits for up to this long before it is read
+	cost     time.Duration // of sending or reading a message
+	reported time.Duration // added to the lag that the machine is told, so that its estimate is wrong
+	freeAt   time.Duration // when the work so far is done
+}
+
+// spend queues the work of one message that is ready at the given time, and returns when it is done.
+func (c *cpu) spend(ready time.Duration) time.Duration {
+	c.freeAt = max(c.freeAt, ready) + c.cost
+	return c.freeAt
+}
+
+// receive handles a message once the CPU gets to it.
+func (h *host) receive(handle func()) {
+	if h.cpu.lag == 0 && h.cpu.freeAt <= h.w.now && h.cpu.cost == 0 {
+		h.do(h.life, handle)
+		return
+	}
+	ready := h.w.now + h.w.between(h.cpu.lag/2, h.cpu.lag)
+	h.after(h.cpu.spend(ready)-h.w.now, handle)
+}
+
+// reportLoad tells the machine what a node would: the cluster version and the lag.
+func (h *host) reportLoad() {
+	if at := h.w.finalizedAt; at != nil && h.w.now >= at[h.id] {
+		h.m.Pacer().Permit(pace.Allowed)
+	}
+	if lag := h.cpu.lag + h.cpu.reported; lag > 0 || h.w.finalizedAt != nil {
+		h.m.Pacer().Lagged(h.time(), lag)
+	}
+}

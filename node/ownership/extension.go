@@ -1,0 +1,178 @@
+package ownership
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/node/internal/base/pace"
+)
+
+// This file keeps extended leases safe, whatever their length. It implements rules 13 to 17 of DESIGN.md.
+
+// An extendedBeat is a Heartbeat that asks for a longer lease. Only clusters of version 5 send it.
+type extendedBeat struct {
+	*Heartbeat
+	leaseTerms
+}
+
+// leaseTerms is what an extendedBeat adds. A plain Heartbeat has the zero value.
+type leaseTerms struct {
+	extended  bool          // the sender may have an extended lease
+	extension time.Duration // added to the fence
+	basis     uint64        // the sender uses no extension of a heartbeat before this one
+	slack     time.Duration // what the sender's own lag calls for
+	yields    bool          // the sender is short of CPU, and wants no partitions
+}
+
+// ownLease is the holder's side of extended leases.
+type ownLease struct {
+	until bucket.Instant // when the last extended lease that this node has asked for ends
+	basis uint64         // the heartbeat on which its authority rests
+}
+
+// ask returns the terms for a heartbeat, given the extension that the node would like.
+func (l *ownLease) ask(now bucket.Instant, fence, wanted time.Duration) leaseTerms {
+	if wanted > 0 {
+		l.until = max(l.until, now+bucket.Instant(fence+wanted))
+	}
+	if l.until == 0 || now >= l.until {
+		return leaseTerms{}
+	}
+	// A shorter lease would hide an earlier one from a voter that has restarted.
+	left := time.Duration(l.until-now) - fence
+	return leaseTerms{extended: true, extension: min(max(0, left), pace.MaxSlack), basis: l.basis}
+}
+
+// extensionOf returns the extension that acknowledgements of b grant.
+func (l *ownLease) extensionOf(b *sentBeat) time.Duration {
+	if b.seq < l.basis { // voters may have forgotten it, and changed the list twice
+		return 0
+	}
+	return b.extension
+}
+
+// grantedLeases is the voter's side of extended leases.
+type grantedLeases struct {
+	current map[Member]grantedLease // under the current list
+	earlier map[Member]grantedLease
+	// withheld has the members whose removal waits for their lease, and until when they get no extension.
+	withheld map[string]bucket.Instant
+
+	// heardFrom has the nodes that have sent a heartbeat to this process. It is nil once no lease from
+	// before a restart can be unknown.
+	heardFrom      map[string]bool
+	inheritedUntil bucket.Instant // when the leases of their first heartbeats end
+}
+
+type grantedLease struct {
+	seq   uint64 // of the latest heartbeat
+	until bucket.Instant
+}
+
+func (l grantedLease) union(other grantedLease) grantedLease {
+	return grantedLease{max(l.seq, other.seq), max(l.until, other.until)}
+}
+
+func newGrantedLeases(now bucket.Instant) grantedLeases {
+	return grantedLeases{
+		current:        make(map[Member]grantedLease),
+		earlier:        make(map[Member]grantedLease),
+		withheld:       make(map[string]bucket.Instant),
+		heardFrom:      make(map[string]bool),
+		inheritedUntil: now - 1,
+	}
+}
+
+// observe learns from a heartbeat which leases its sender may still use.
+func (g *grantedLeases) observe(now bucket.Instant, who Member, hb extendedBeat, fence time.Duration) {
+	if g.heardFrom != nil && !g.heardFrom[who.ID] {
+		g.heardFrom[who.ID] = true
+		if hb.extended {
+			g.inheritedUntil = max(g.inheritedUntil, now+withDrift(fence+hb.extension))
+		}
+	}
+	g.release(who, hb)
+}
+
+// release forgets the leases that the sender of a heartbeat no longer uses.
+func (g *grantedLeases) release(who Member, hb extendedBeat) {
+	basis := hb.basis
+	if len(hb.Claims) == 0 {
+		basis = hb.Seq
+	}
+	for _, leases := range [...]map[Member]grantedLease{g.current, g.earlier} {
+		if l, ok := leases[who]; ok && l.seq < basis {
+			delete(leases, who)
+		}
+	}
+}
+
+// grant records the lease that a heartbeat asks for. It reports false if the heartbeat must not be acknowledged.
+func (g *grantedLeases) grant(now bucket.Instant, who Member, hb extendedBeat, fence time.Duration) bool {
+	if hb.extension == 0 || len(hb.Claims) == 0 {
+		return true
+	}
+	if now < g.withheld[who.ID] { // its removal would never complete
+		return false
+	}
+	g.current[who] = g.current[who].union(grantedLease{hb.Seq, now + withDrift(fence+hb.extension)})
+	return true
+}
+
+// listChanged records that the current leases belong to an earlier list.
+func (g *grantedLeases) listChanged(now bucket.Instant) {
+	for who, l := range g.current {
+		g.earlier[who] = g.earlier[who].union(l)
+	}
+	clear(g.current)
+	clear(g.withheld)
+	maps.DeleteFunc(g.earlier, func(_ Member, l grantedLease) bool { return l.until < now })
+}
+
+// allowsNextList reports whether all extended leases from earlier lists and processes have ended.
+func (g *grantedLeases) allowsNextList(now bucket.Instant) bool {
+	for _, l := range g.earlier {
+		if now <= l.until {
+			return false
+		}
+	}
+	return !g.mayHaveForgotten(now)
+}
+
+// allowsRemoval reports whether a member certainly has no extended lease from this node. If it has one, it gets
+// no other for a while.
+func (g *grantedLeases) allowsRemoval(now bucket.Instant, id string) bool {
+	for _, leases := range [...]map[Member]grantedLease{g.current, g.earlier} {
+		for who, l := range leases {
+			if who.ID == id && now <= l.until {
+				g.withheld[id] = l.until + bucket.Instant(pace.MaxSlack)
+				return false
+			}
+		}
+	}
+	return !g.mayHaveForgotten(now)
+}
+
+// mayHaveForgotten reports whether an extended lease that this node granted before a restart may be valid.
+func (g *grantedLeases) mayHaveForgotten(now bucket.Instant) bool {
+	return g.heardFrom != nil || now <= g.inheritedUntil
+}
+
+// review ends the search for leases from before a restart, if that is safe.
+func (g *grantedLeases) review(now bucket.Instant, m *Machine) {
+	if g.heardFrom == nil || !m.Member() {
+		return
+	}
+	isUnheard := func(id string) bool { return id != m.self.ID && !g.heardFrom[id] }
+	switch {
+	case m.list.added[m.self.ID] == m.self.Incarnation: // any earlier process voted two list changes ago
+		g.inheritedUntil = now - 1
+	case m.pacing.extensions == pace.Forbidden:
+	case now-m.startedAt > withDrift(m.fence()+pace.MaxSlack):
+	case slices.ContainsFunc(m.list.members, isUnheard):
+		return
+	}
+	g.heardFrom = nil
+}

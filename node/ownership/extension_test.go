@@ -1,0 +1,229 @@
+package ownership
+
+import (
+	"testing"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/node/internal/base/pace"
+)
+
+// newExtending is newVoting in a cluster of version 5.
+func newExtending(t *testing.T, ids ...string) *voting {
+	v := newVoting(t, ids...)
+	v.Pacer().Permit(pace.Allowed)
+	return v
+}
+
+// longBeat is a heartbeat that claims partition 0, and asks for a lease of 5.4 s.
+func (v *voting) longBeat() *extendedBeat {
+	return &extendedBeat{v.names(1), leaseTerms{extended: true, extension: 5 * sec}}
+}
+
+// allSent returns the messages of a type that the machine has sent.
+func allSent[T Message](v *voting) (all []T) {
+	for _, e := range v.Take().Send {
+		if msg, ok := e.Message.(T); ok {
+			all = append(all, msg)
+		}
+	}
+	return all
+}
+
+// replies reports whether the machine answers a message with one of type T.
+func replies[T Message](v *voting, from string, msg Message) bool {
+	v.Take()
+	v.Receive(v.now, from, msg)
+	return len(allSent[T](v)) > 0
+}
+
+func (v *voting) promisesJoin() bool {
+	return replies[*Promise](v, "c", &Canvass{N: uint64(v.now), Change: Change{Member: Member{"z", 10}}, Digest: v.list.digest})
+}
+
+func (v *voting) acceptsRemoval(id string) bool {
+	return replies[*Second](v, "c", &Propose{uint64(v.now), Change{Member{id, 10}, true}, v.list.digest})
+}
+
+func TestExtendedLeaseBlocksNextClaim(t *testing.T) {
+	v := newExtending(t, "a", "b", "c")
+	v.says("b", v.longBeat(), ack())
+	v.after(5500 * ms)
+	v.says("c", v.names(3), ack(Held{0, Claim{Epoch{3, 10}, "c"}}))
+	v.after(20 * ms)
+	v.says("c", v.names(3), ack())
+}
+
+func TestNextListWaitsForExtendedLease(t *testing.T) {
+	renew := func(basis uint64, claims bool) func(*voting) {
+		return func(v *voting) {
+			hb := v.longBeat()
+			hb.Seq = 9
+			hb.basis = basis
+			if !claims {
+				hb.Claims = nil
+			}
+			v.Receive(v.now, "b", hb)
+		}
+	}
+	for name, c := range map[string]struct {
+		then     func(*voting)
+		promises bool
+	}{
+		"valid":        {func(v *voting) { v.after(5500 * ms) }, false},
+		"expired":      {func(v *voting) { v.after(5520 * ms) }, true},
+		"still in use": {renew(7, true), false},
+		"replaced":     {renew(8, true), true},
+		"no claims":    {renew(7, false), true},
+	} {
+		v := newExtending(t, "a", "b", "c")
+		v.says("b", v.longBeat(), ack())
+		if !v.promisesJoin() {
+			t.Fatal("the first change waits")
+		}
+		v.setList(v.now, v.list.With(Change{Member: Member{"d", 10}}))
+		c.then(v)
+		if got := v.promisesJoin(); got != c.promises {
+			t.Errorf("%s: promises the second change: %v", name, got)
+		}
+	}
+}
+
+func TestResignationWaitsForExtendedLease(t *testing.T) {
+	v := newExtending(t, "a", "b", "c")
+	v.says("b", v.longBeat(), ack())
+	v.setList(v.now, v.list.With(Change{Member{"c", 10}, true}))
+	if v.resign(v.now) || !v.resign(v.now+bucket.Instant(6*sec)) {
+		t.Error("want a resignation only after the lease")
+	}
+}
+
+func TestExtensionBeforeBasisIsNotUsed(t *testing.T) {
+	l := ownLease{basis: 7}
+	for seq, want := range map[uint64]time.Duration{6: 0, 7: sec, 8: sec} {
+		if got := l.extensionOf(&sentBeat{seq: seq, extension: sec}); got != want {
+			t.Errorf("heartbeat %d is extended by %v, want %v", seq, got, want)
+		}
+	}
+}
+
+func TestRemovalWaitsForExtendedLease(t *testing.T) {
+	v := newExtending(t, "a", "b", "c")
+	v.says("b", v.longBeat(), ack())
+	v.after(5 * sec)
+	if v.acceptsRemoval("b") {
+		t.Fatal("accepted during the lease")
+	}
+	v.says("b", v.longBeat(), (*Ack)(nil))
+	v.after(sec)
+	if !v.acceptsRemoval("b") {
+		t.Error("not accepted after the lease")
+	}
+}
+
+func TestProposerWaitsForExtendedLease(t *testing.T) {
+	v := newExtending(t, "a", "b", "c")
+	v.says("b", v.longBeat(), ack())
+	v.startProposal(v.now, Change{Member: Member{"d", 10}})
+	promise := &Promise{v.paxos.promised, Seconded{Ballot{1, "c"}, Change{Member{"b", 10}, true}}, v.list.digest}
+	if replies[*Propose](v, "c", promise) {
+		t.Fatal("completes the removal during the lease")
+	}
+	v.after(6 * sec)
+	if !replies[*Propose](v, "c", promise) {
+		t.Error("does not complete the removal after the lease")
+	}
+}
+
+func TestHeartbeatCoversEarlierLeases(t *testing.T) {
+	var l ownLease
+	for _, c := range []struct {
+		at, wanted time.Duration
+		want       leaseTerms
+	}{
+		{1 * sec, 0, leaseTerms{}},
+		{2 * sec, 5 * sec, leaseTerms{extended: true, extension: 5 * sec}},
+		{3 * sec, sec, leaseTerms{extended: true, extension: 4 * sec}},
+		{7200 * ms, 0, leaseTerms{extended: true}},
+		{7400 * ms, 0, leaseTerms{}},
+	} {
+		if got := l.ask(bucket.Instant(c.at), Fence(1), c.wanted); got != c.want {
+			t.Errorf("at %v: %+v, want %+v", c.at, got, c.want)
+		}
+	}
+}
+
+func TestRestartedVoterWaitsForExtendedLeases(t *testing.T) {
+	votes := map[string]func(*voting) bool{
+		"promise": (*voting).promisesJoin,
+		"removal": func(v *voting) bool { return v.acceptsRemoval("b") },
+		"loss":    func(v *voting) bool { return replies[*Confirm](v, "c", v.lossOf("b", 1, "c")) },
+		"claim": func(v *voting) bool {
+			v.Receive(v.now, "c", v.names(3))
+			return allSent[*Ack](v)[0].Refused == nil
+		},
+	}
+	for name, c := range map[string]struct {
+		extensions pace.Extensions
+		fromB      func(*voting) Message // before the voter can vote
+		wait       time.Duration
+	}{
+		"version 4":       {pace.Forbidden, nil, 410 * ms},
+		"idle":            {pace.Allowed, func(v *voting) Message { return v.names(1) }, 410 * ms},
+		"busy":            {pace.Allowed, func(v *voting) Message { return v.longBeat() }, 5520 * ms},
+		"silent":          {pace.Allowed, nil, 16340 * ms},
+		"unknown version": {pace.Unknown, nil, 16340 * ms},
+	} {
+		for vote, casts := range votes {
+			for _, waited := range []time.Duration{c.wait - 20*ms, c.wait} {
+				v := &voting{t: t, now: bucket.Instant(time.Hour)}
+				v.Machine = New(Config{Self: Member{"a", 20}, Partitions: 2, Place: placer(2)}, v.now)
+				v.Pacer().Permit(c.extensions)
+				v.setList(v.now, NewList(Member{"a", 10}, Member{"b", 10}, Member{"c", 10}))
+				v.finishRecovery(v.now)
+				v.Receive(v.now, "c", v.names())
+				if c.fromB != nil {
+					v.Receive(v.now, "b", c.fromB(v))
+				}
+				v.after(waited)
+				v.granted.review(v.now, v.Machine)
+				if got := v.canVote(v.now) && casts(v); got != (waited == c.wait) {
+					t.Errorf("%s, after %v: votes for a %s: %v", name, waited, vote, got)
+				}
+			}
+		}
+	}
+}
+
+func TestExtensionsNeedVersion5(t *testing.T) {
+	for _, e := range []pace.Extensions{pace.Forbidden, pace.Unknown, pace.Allowed} {
+		v := newVoting(t, "a", "b", "c")
+		v.Pacer().Permit(e)
+		v.Pacer().Lagged(v.now, sec)
+		v.Tick(v.now)
+		asks := len(allSent[*extendedBeat](v)) > 0
+		grants := replies[*Ack](v, "b", v.longBeat())
+		if want := e == pace.Allowed; asks != want || grants != want {
+			t.Errorf("extensions %d: asks for one: %v, grants one: %v", e, asks, grants)
+		}
+	}
+}
+
+func TestSoleMemberKeepsAuthority(t *testing.T) {
+	join := Change{Member: Member{"b", 10}}
+	for name, grow := range map[string]func(*voting){
+		"a vote":  func(v *voting) { v.accept(v.now, Seconded{Ballot{1, "a"}, join}) },
+		"a merge": func(v *voting) { v.setList(v.now, v.list.With(join)) },
+	} {
+		v := newVoting(t, "a")
+		v.Tick(v.now)
+		v.after(time.Minute)
+		if !v.hasAuthority(v.now) || v.AuthorityLeft(v.now) != Fence(1) {
+			t.Errorf("after a stall, the only member has authority for %v", v.AuthorityLeft(v.now))
+		}
+		grow(v)
+		if v.hasAuthority(v.now) {
+			t.Errorf("it keeps that after %s", name)
+		}
+	}
+}
