@@ -18,13 +18,15 @@ func capacityOf(n *Node) func() overview.Capacity {
 		disks.Dirs = append(disks.Dirs, n.cfg.Meter.Dir())
 	}
 	return func() overview.Capacity {
-		p := n.parts.Capacity(n.cl.Stage() != cluster.Created && n.cl.Dynamic())
+		hasOwnership := n.cl.Stage() != cluster.Created && n.cl.Dynamic()
+		p := n.parts.Capacity(hasOwnership)
 		c := overview.Capacity{
 			TableBound: n.cfg.TableBytes, ReplicaBytes: p.ReplicaBytes, FailoverBytes: p.FailoverBytes,
 			ReplicasBehind: p.Behind, ReplicasTruncated: p.Truncated,
 			WritesFail: p.DiskFailed, UsageFull: meterStats(n.cfg.Meter).Full,
 			DiskHangs: n.diskHangs(), TableFull: n.engine.Owner.Table.IsFull(n.cl.Now()),
 		}
+		c.ShortOfCPU = n.cl.Lag.Read(n.cl.Elapsed()).IsShort || (hasOwnership && n.parts.IsShortOfCPU())
 		c.DiskFree, c.DiskSize = disks.Fullest()
 		return c
 	}

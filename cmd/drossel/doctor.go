@@ -35,7 +35,8 @@ Exit codes: 0 no problems or warnings, 1 at least one, 2 the node could not tell
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var r doctor.Report
-			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/doctor?policies=true", nil, &r); err != nil {
+			const path = "/v1/doctor?policies=true"
+			if err := (client{addr}).askWithin(cmd.Context(), slowAskTimeout, http.MethodGet, path, nil, &r); err != nil {
 				return cli.Unknown(fmt.Errorf("%w\nIf a node does not start or join, "+
 					"run drossel doctor serve with its settings on its machine", err))
 			}

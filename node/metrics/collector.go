@@ -143,6 +143,7 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	gauge(tableFailoverBytes, float64(s.Capacity.FailoverBytes))
 	gauge(replicaBytes, float64(s.Capacity.ReplicaBytes))
 	gauge(incompleteReplicas, float64(s.Capacity.IncompleteReplicas()))
+	gauge(shortOfCPU, oneIf(s.Capacity.ShortOfCPU))
 	gauge(diskHung, oneIf(s.Capacity.DiskHangs))
 	gauge(diskFree, float64(s.Capacity.DiskFree))
 	gauge(diskSize, float64(s.Capacity.DiskSize))

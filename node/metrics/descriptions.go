@@ -177,6 +177,8 @@ var (
 		"Memory used by this node's replicas of other owners' partitions.")
 	incompleteReplicas = desc("replication_incomplete_partitions",
 		"Owned partitions whose replicas are over five seconds behind, and replicas here that were truncated.")
+	shortOfCPU = desc("short_of_cpu",
+		"1 while work in this process waits 50 ms or more for the CPU, and for 30 s afterwards.")
 	diskHung = desc("disk_hung",
 		"1 while a disk that has the node's data or usage does not answer.")
 	diskFree = desc("disk_free_bytes",
@@ -261,7 +263,7 @@ func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 		redisDebtsOpen, redisDebtsSettled, redisDebtsDropped,
 
 		durableSavedBytes, durableWriteFailures, durableRestored,
-		tableBound, tableFailoverBytes, replicaBytes, incompleteReplicas, diskHung, diskFree, diskSize,
+		tableBound, tableFailoverBytes, replicaBytes, incompleteReplicas, shortOfCPU, diskHung, diskFree, diskSize,
 
 		handoffs, takeovers, lossesConfirmed, fences, rejoins, outbid, authority, fenced, quorumRecoveries,
 		failingClosed, missingSettings, partitionStates, handoffDuration, ownershipMessages, ownershipMessageBytes,

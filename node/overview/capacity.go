@@ -2,8 +2,8 @@ package overview
 
 import "fmt"
 
-// Capacity describes how close a node is to running out of memory or disk space, or to losing its
-// replicas. It is zero for nodes of older releases.
+// Capacity describes how close a node is to running out of memory, disk space or CPU, or to losing
+// its replicas. It is zero for nodes of older releases.
 type Capacity struct {
 	// TableBound is the node's --table-bytes. ReplicaBytes is the memory of its replicas, and
 	// FailoverBytes estimates that of its own buckets after the loss of one other member.
@@ -25,6 +25,8 @@ type Capacity struct {
 	DiskHangs bool `json:"disk_hangs,omitempty"`
 	// TableFull is set while the table has no room for some new keys, and for a minute after it refused one.
 	TableFull bool `json:"table_full,omitempty"`
+	// ShortOfCPU is set while work in the node's process waits 50 ms or more for the CPU, and for 30 s afterwards.
+	ShortOfCPU bool `json:"short_of_cpu,omitempty"`
 }
 
 // DiskIsFull reports whether less than 16 MiB is free.
@@ -39,7 +41,7 @@ func (c Capacity) IncompleteReplicas() int { return c.ReplicasBehind + c.Replica
 // LacksHeadroom reports whether the table would exceed its bound after the loss of another member.
 func (c Capacity) LacksHeadroom() bool { return c.FailoverBytes > c.TableBound }
 
-// A Risk is a shortage of memory, disk space or replicas at some nodes.
+// A Risk is a shortage of memory, disk space, CPU or replicas at some nodes.
 type Risk struct {
 	Headline, Detail string
 	// Acute is set if data is not being counted, saved or replicated now. Otherwise the risk is an early warning.
@@ -71,6 +73,10 @@ var risks = []struct {
 	{
 		func(c Capacity) bool { return c.IncompleteReplicas() > 0 },
 		Risk{"Replicas are incomplete at %s.", "A crash would lose counts.", true},
+	},
+	{
+		func(c Capacity) bool { return c.ShortOfCPU },
+		Risk{"The process is short of CPU at %s.", "Checks and failovers take longer. Give it more CPU, or add nodes.", false},
 	},
 	{
 		func(c Capacity) bool { return c.DiskIsFilling() && !c.DiskIsFull() },

@@ -103,7 +103,8 @@ func (a *asyncLog) Write(p []byte) (int, error) {
 			slog.String("our_label", ours), slog.String("our_secret", ourHash))
 	} else if level >= slog.LevelWarn {
 		a.add(level, text, slog.String("advice",
-			"if this persists, check that all nodes, and only nodes, reach the gossip ports over TCP and UDP"))
+			"if this persists, check that all nodes, and only nodes, reach the gossip ports over TCP and UDP, "+
+				"and that none is short of CPU"))
 	} else {
 		a.add(level, text)
 	}

@@ -6,6 +6,11 @@ import "fmt"
 func (f *findings) checkCapacity(m member) {
 	const moreMemory = "Raise --table-bytes and the node's memory, or add nodes."
 	c := m.Status.Capacity
+	if c.ShortOfCPU {
+		f.add(Warning, "latency", m.ID,
+			"The node is short of CPU, so checks take longer, and a failover may take up to 16 s.",
+			"Raise or remove its CPU limit, or add nodes. While the other nodes are quick, they take over its keys.")
+	}
 	if c.ReplicasBehind > 0 {
 		f.add(Warning, "ring", m.ID,
 			fmt.Sprintf("The replicas of %d of its partitions are incomplete, because they are over five seconds behind.",

@@ -106,9 +106,11 @@ func (c *customers) find(
 	c.keys.watch.Want(begun)
 	stored := keystore.CustomerID(c.cl, customer)
 	partition := c.cl.PartitionOf(stored)
-	ctx, cancel := context.WithTimeout(ctx, timeout(ctx, partition))
-	defer cancel()
-	rec, err := c.read(ctx, stored)
+	var rec *policy.Customer
+	err := c.cl.LookUp(ctx, timeout(ctx, partition), func(ctx context.Context) (err error) {
+		rec, err = c.read(ctx, stored)
+		return err
+	})
 	if err != nil {
 		return c.cache.Failed(id, begun, c.keys.watch)
 	}

@@ -55,7 +55,7 @@ func (t *Tracker) serveReport(transport.Hello, cluster.None) (*report, error) {
 
 // ask returns the reports of the nodes that answer.
 func (t *Tracker) ask(ctx context.Context, nodes []string) map[string]*report {
-	ctx, cancel := context.WithTimeout(ctx, cluster.GatherTimeout)
+	ctx, cancel := cluster.WithTimeout(ctx, t.cfg.Peers, cluster.GatherTimeout)
 	defer cancel()
 	reports, _ := cluster.FanOut(nodes, func(node string) (*report, error) {
 		if node == t.cfg.Name {

@@ -1,0 +1,88 @@
+package cluster
+
+import (
+	"context"
+	"time"
+)
+
+// Default timeouts grow while nodes wait for their CPUs, so that a busy cluster answers late instead of failing.
+// A deadline that the operator or the caller has set never does.
+
+// Patience returns how much longer than usual another node may take to answer. It is 0 in an idle cluster, and at
+// most pace.MaxSlack.
+func (c *Cluster) Patience() time.Duration { return c.patienceAt(c.Elapsed()) }
+
+func (c *Cluster) patienceAt(now time.Duration) time.Duration {
+	switch {
+	case c.Dial == nil: // it has no peers
+		return 0
+	case c.Dynamic():
+		return max(c.Lag.Slack(now), c.ownership.Patience())
+	}
+	return c.Lag.Slack(now)
+}
+
+// maxGatherPatience lets a command that waits 10 s report on the members that do answer.
+const maxGatherPatience = 6 * time.Second
+
+// GatherPatience is Patience for an operator's question to all members.
+func (c *Cluster) GatherPatience() time.Duration { return min(c.Patience(), maxGatherPatience) }
+
+// Prolonged returns the current deadline of a wait for an owner that began at the given time. It is later than
+// the original one if the cluster has become busy since.
+func (c *Cluster) Prolonged(ctx context.Context, began time.Duration) (until time.Duration) {
+	if !c.IsBusy() {
+		return began
+	}
+	return min(began+c.OwnerTimeout(c.Elapsed()), c.CallerUntil(ctx))
+}
+
+// LookUp calls read with a timeout. If that expires while the cluster becomes busy, it calls read again with
+// the additional time.
+func (c *Cluster) LookUp(ctx context.Context, timeout time.Duration, read func(context.Context) error) error {
+	began := c.Elapsed()
+	for {
+		attempt, cancel := context.WithTimeout(ctx, timeout)
+		err := read(attempt)
+		timedOut := timeout > 0 && attempt.Err() != nil && ctx.Err() == nil
+		cancel()
+		if err == nil || !timedOut {
+			return err
+		}
+		if timeout = c.Prolonged(ctx, began) - c.Elapsed(); timeout < quickAnswer {
+			return err
+		}
+	}
+}
+
+// IsBusy reports whether checks currently wait longer than Config.Deadline.
+func (c *Cluster) IsBusy() bool { return c.AdaptDeadline && c.Patience() > 0 }
+
+// OwnerTimeout returns how long a check that begins at now waits for an owner.
+func (c *Cluster) OwnerTimeout(now time.Duration) time.Duration {
+	if !c.AdaptDeadline {
+		return c.Deadline
+	}
+	return c.Deadline + c.patienceAt(now)
+}
+
+// StrictTimeout is OwnerTimeout for a check that Redis decides.
+func (c *Cluster) StrictTimeout(now time.Duration) time.Duration {
+	if !c.AdaptStrictDeadline {
+		return c.StrictDeadline
+	}
+	return c.StrictDeadline + c.Lag.Slack(now)
+}
+
+// WithTimeout is context.WithTimeout for calls to peers. It adds the current patience to the timeout.
+func WithTimeout(ctx context.Context, p Peers, timeout time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, timeout+PatienceOf(p))
+}
+
+// PatienceOf returns the Patience of the cluster that p belongs to, or 0 if p does not know it.
+func PatienceOf(p Peers) time.Duration {
+	if patient, ok := p.(interface{ Patience() time.Duration }); ok {
+		return patient.Patience()
+	}
+	return 0
+}

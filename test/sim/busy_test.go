@@ -1,0 +1,251 @@
+package sim
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node"
+)
+
+const busyYAML = `
+version: 1
+api_keys: {required: true, except: [login, credits, pair]}
+policies:
+  login: {key: [user], limits: {requests: 5/h}, on_unreachable: deny}
+  credits: {key: [tenant], limits: {requests: {credits: 1000000}}}
+  pair: {key: [user], limits: {requests: 5/h}, on_unreachable: deny, with: [credits]}
+  keyed: {key: [user], limits: {requests: 5/h}, on_unreachable: deny}
+`
+
+const busyKeys, busyTenants = 300, 10
+
+// A busyFleet is nodes with default timeouts and simulated CPUs, and requests that all fit their limits.
+type busyFleet struct {
+	*fleet
+	cpus    map[string]*cpu
+	serial  int
+	credits atomic.Int64 // admitted so far
+}
+
+func newBusyFleet(t *testing.T, size int, cost time.Duration, change func(*node.Config)) *busyFleet {
+	set, err := policy.Parse("limits.yaml", []byte(busyYAML))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { time.Sleep(time.Minute) }) // the last probes of the lag end
+	f := &busyFleet{cpus: make(map[string]*cpu)}
+	f.fleet = newFleet(t, 1, nil, func(c *node.Config) {
+		c.Policies = set
+		c.Deadline = 0
+		c.Forget = 0
+		c.Store = nil
+		c.JoinTimeout = 45 * time.Second
+		f.cpus[c.Name] = &cpu{cost: cost}
+		f.cpus[c.Name].attach(c)
+		if change != nil {
+			change(c)
+		}
+	})
+	for i := range size {
+		f.start(fmt.Sprint("n", i+1))
+	}
+	time.Sleep(5 * time.Second)
+	var keys []policy.APIKey
+	for i := range busyKeys {
+		keys = append(keys, policy.APIKey{Hash: policy.HashKey(fmt.Sprint("key", i)), User: fmt.Sprint("u", i)})
+	}
+	for _, r := range f.get("n1").SetAPIKeys(t.Context(), keys) {
+		if r.Err != nil {
+			t.Fatal(r.Err)
+		}
+	}
+	return f
+}
+
+func (f *busyFleet) setLag(lag time.Duration) {
+	for _, c := range f.cpus {
+		c.lag.Store(int64(lag))
+	}
+}
+
+// probe sends requests of each kind to the nodes in turn, and returns how many were refused, and the longest wait.
+func (f *busyFleet) probe(d time.Duration, nodes ...*member) (refused int, longest time.Duration) {
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(100 * ms) {
+		f.serial++
+		i := f.serial
+		for _, kind := range []string{"login", "credits", "pair", "keyed", "reservation"} {
+			wg.Go(func() {
+				began := time.Now()
+				admitted := f.admits(nodes[i%len(nodes)], kind, i)
+				mu.Lock()
+				defer mu.Unlock()
+				longest = max(longest, time.Since(began))
+				if !admitted {
+					refused++
+				}
+			})
+		}
+	}
+	wg.Wait()
+	return refused, longest
+}
+
+func (f *busyFleet) admits(m *member, kind string, i int) bool {
+	ctx := context.Background()
+	req := policy.Request{Policy: kind, Attributes: map[string]string{
+		"user": fmt.Sprint("u", i), "tenant": fmt.Sprint(i % busyTenants),
+	}}
+	switch kind {
+	case "keyed":
+		req.Attributes = map[string]string{"api_key": fmt.Sprint("key", i%busyKeys)}
+	case "reservation":
+		req.Policy = "credits"
+		r, err := m.Reserve(ctx, policy.ReserveRequest{Request: req, Begin: true})
+		if err != nil || !r.Allowed {
+			return false
+		}
+		f.credits.Add(1)
+		_, err = m.Settle(ctx, r.ID, nil)
+		return err == nil
+	}
+	d, err := m.Check(ctx, req)
+	if d.Allowed && (kind == "credits" || kind == "pair") {
+		f.credits.Add(1)
+	}
+	return err == nil && d.Allowed
+}
+
+// wantExact ends the load, and checks that no partition was taken over and that the balances are right.
+func (f *busyFleet) wantExact() {
+	f.t.Helper()
+	f.setLag(0)
+	time.Sleep(5 * time.Second)
+	for _, m := range f.living() {
+		if taken := m.Stats().Ownership.Minted; taken > 0 {
+			f.t.Errorf("%s has taken over %d partitions", m.name, taken)
+		}
+	}
+	var charged int64
+	for i := range busyTenants {
+		d, err := f.living()[0].Check(context.Background(), policy.Request{Policy: "credits", Key: fmt.Sprint(i), CheckOnly: true})
+		if err != nil {
+			f.t.Fatal(err)
+		}
+		charged += 1000000 - d.Remaining
+	}
+	if admitted := f.credits.Load(); charged != admitted {
+		f.t.Errorf("%d credits were charged for %d requests", charged, admitted)
+	}
+}
+
+func TestBusyNodesKeepDeciding(t *testing.T) {
+	for _, c := range []struct {
+		size, owners int
+		lag          time.Duration
+	}{{3, 0, 300 * ms}, {3, 0, 1500 * ms}, {2, 0, 700 * ms}, {5, 3, 700 * ms}} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newBusyFleet(t, c.size, ms/10, func(cfg *node.Config) { cfg.MaxOwners = c.owners })
+				f.setLag(c.lag)
+				if refused, _ := f.probe(10*time.Second, f.living()...); refused > 0 {
+					t.Errorf("%d of 500 requests were refused", refused)
+				}
+				f.wantExact()
+			})
+		})
+	}
+}
+
+func TestBusyNodesKeepExplicitDeadlines(t *testing.T) {
+	for _, c := range []struct{ operator, caller time.Duration }{{250 * ms, time.Minute}, {0, 250 * ms}} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newBusyFleet(t, 3, 0, func(cfg *node.Config) { cfg.Deadline = c.operator })
+			f.setLag(time.Second)
+			var longest time.Duration
+			for i := range 30 {
+				began := time.Now()
+				ctx, cancel := context.WithTimeout(t.Context(), c.caller)
+				_, err := f.get("n1").Check(ctx, policy.Request{Policy: "login", Key: fmt.Sprint(i)})
+				cancel()
+				if err != nil {
+					t.Fatal(err)
+				}
+				longest = max(longest, time.Since(began))
+			}
+			if longest < 240*ms || longest > 251*ms {
+				t.Errorf("%+v: the slowest check took %v", c, longest)
+			}
+		})
+	}
+}
+
+func TestBusyNodesRecoverFromOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newBusyFleet(t, 10, ms, nil) // heartbeats take a third of each CPU
+		var heals []func()
+		for _, m := range f.living() {
+			heals = append(heals, f.cut(m.name))
+		}
+		time.Sleep(1500 * ms)
+		for _, heal := range heals {
+			heal()
+		}
+		time.Sleep(2 * time.Second)
+		if refused, _ := f.probe(2*time.Second, f.living()...); refused > 0 {
+			t.Errorf("%d of 100 requests were refused", refused)
+		}
+		f.wantExact()
+	})
+}
+
+func TestBusyNodesGetHelp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newBusyFleet(t, 3, ms/10, nil)
+		f.setLag(500 * ms)
+		time.Sleep(3 * time.Second)
+		began := time.Now()
+		added := f.start("n4")
+		if took := time.Since(began); took > 10*time.Second || added.Ready() != nil {
+			t.Errorf("the new node started in %v: %v", took, added.Ready())
+		}
+		var leaving sync.WaitGroup
+		leaving.Go(func() { f.leave("n1") })
+		if refused, _ := f.probe(10*time.Second, added, f.get("n2")); refused > 0 {
+			t.Errorf("%d of 500 requests were refused", refused)
+		}
+		leaving.Wait()
+		f.wantExact()
+	})
+}
+
+func TestBusyNodeDoesNotSlowOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newBusyFleet(t, 3, ms/10, nil)
+		slow := f.get("n1")
+		f.cpus["n1"].lag.Store(int64(500 * ms))
+		if refused, _ := f.probe(8*time.Second, f.living()...); refused > 0 {
+			t.Errorf("%d of 400 requests were refused", refused)
+		}
+		if refused, longest := f.probe(5*time.Second, f.get("n2"), f.get("n3")); refused > 0 || longest > 50*ms {
+			t.Errorf("the quick nodes refused %d requests, and took up to %v", refused, longest)
+		}
+		for _, m := range f.get("n2").Members(t.Context()) {
+			if m.Status == nil || m.Status.Capacity.ShortOfCPU != (m.ID == "n1") {
+				t.Errorf("%s reports %+v", m.ID, m.Status)
+			}
+		}
+		f.wantExact()
+		if owned := slow.Stats().OwnedPartitions; owned > 0 {
+			t.Errorf("%d partitions have returned at once", owned)
+		}
+		f.settle()
+	})
+}
