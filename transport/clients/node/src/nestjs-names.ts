@@ -1,9 +1,10 @@
 // Names the handlers of NestJS, so that each has its own counts and all instances of an application agree.
 
-import type { Type } from "@nestjs/common";
+import { Inject, Optional, type Type } from "@nestjs/common";
 import { ModulesContainer } from "@nestjs/core";
 
 import type { Drossel } from "./client.js";
+import { rateName } from "./rate-names.js";
 import { warnOnce } from "./warnings.js";
 
 /** Nest loads reflect-metadata, which adds this method. */
@@ -15,23 +16,23 @@ const RANDOM_NAME = /^(?:[0-9a-f]{21}|[0-9a-f]{8}-[0-9a-f-]{27})$/;
 /** For each controller, those of its name that precede it in the application's modules. */
 const predecessors = new WeakMap<Type, Type[]>();
 
-/** The modules of the applications whose controllers are not yet in `predecessors`. */
-const unread = new Set<WeakRef<ModulesContainer>>();
-const seen = new WeakSet<ModulesContainer>();
+/** The applications whose controllers are in `predecessors`. */
+const ordered = new WeakSet<ModulesContainer>();
 
-// Nest injects its modules only into guards that it instantiates. To serve all guards, record each container on first use.
-const modulesPrototype = ModulesContainer.prototype;
-const addModule = Reflect.get(modulesPrototype, "set");
-modulesPrototype.set = function (this: ModulesContainer, token, module) {
-  if (!seen.has(this)) {
-    seen.add(this);
-    unread.add(new WeakRef(this));
+/** For each client and default name, the controllers of unknown modules that have used it. */
+const users = new WeakMap<Drossel, Map<string, Type[]>>();
+
+/** Reads the application's controllers when Nest instantiates a subclass, whatever its constructor takes. */
+export class ControllerReader {
+  set drosselModules(modules: ModulesContainer) {
+    if (modules instanceof ModulesContainer && !ordered.has(modules)) { // a test may inject a mock
+      ordered.add(modules);
+      orderControllers(modules);
+    }
   }
-  return addModule.call(this, token, module);
-};
-
-/** For each client, the controller that has first used a default name. */
-const firstUsers = new WeakMap<Drossel, Map<string, Type>>();
+}
+Inject(ModulesContainer)(ControllerReader.prototype, "drosselModules");
+Optional()(ControllerReader.prototype, "drosselModules"); // the application may use another copy of Nest
 
 /** Orders the controllers as the modules list them. The order of requests would differ between instances. */
 function orderControllers(modules: ModulesContainer): void {
@@ -47,23 +48,6 @@ function orderControllers(modules: ModulesContainer): void {
       }
     }
   }
-}
-
-/** Returns undefined if the controller's application was created before this module was loaded. */
-function predecessorsOf(controller: Type): Type[] | undefined {
-  for (const reference of unread) {
-    if (predecessors.has(controller)) {
-      break;
-    }
-    const modules = reference.deref();
-    if (modules) {
-      orderControllers(modules);
-    }
-    if (!modules || predecessors.has(controller)) { // another application may be incomplete
-      unread.delete(reference);
-    }
-  }
-  return predecessors.get(controller);
 }
 
 function controllerName(controller: Type): string {
@@ -84,22 +68,25 @@ function methodName(controller: Type, handler: { name: string }): string {
 }
 
 /** Returns the scope of a rate at a handler. It ends in a number if an earlier handler has the same name. */
-export function scopeOf(controller: Type, handler: { name: string }): string {
+export function scopeOf(drossel: Drossel, rate: string, controller: Type, handler: { name: string }): string {
   const method = methodName(controller, handler);
   const scope = `${controllerName(controller)}.${method}`;
-  const earlier = predecessorsOf(controller)?.filter((other) => method in other.prototype).length;
+  const earlier = predecessors.get(controller)?.filter((other) => method in other.prototype).length ??
+    earlierUsers(drossel, rateName(rate, scope), controller);
   return earlier ? `${scope}:${earlier + 1}` : scope;
 }
 
-/** Warns if two controllers use one name. They do only if their modules are unknown. */
-export function warnIfShared(drossel: Drossel, name: string, controller: Type): void {
-  if (predecessors.has(controller)) {
-    return;
+/** Returns how many controllers have used a name before this one. It serves if Nest has instantiated no guard. */
+function earlierUsers(drossel: Drossel, name: string, controller: Type): number {
+  const byName = users.get(drossel) ?? new Map<string, Type[]>();
+  const controllers = byName.get(name) ?? [];
+  users.set(drossel, byName.set(name, controllers));
+  if (!controllers.includes(controller)) {
+    controllers.push(controller);
   }
-  const byName = firstUsers.get(drossel) ?? new Map<string, Type>();
-  const first = byName.get(name) ?? controller;
-  firstUsers.set(drossel, byName.set(name, first));
-  if (first !== controller) {
-    warnOnce(drossel, `two controllers of one name share the counts of ${name}: import drossel/nestjs before you create the application`);
+  if (controllers.length > 1) {
+    warnOnce(drossel, `several controllers have the limit ${name}, and other instances may number them differently: ` +
+      "rename one, or register the guard as {provide: APP_GUARD, useClass: limit(options)}");
   }
+  return controllers.indexOf(controller);
 }

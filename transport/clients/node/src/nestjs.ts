@@ -6,8 +6,7 @@ import { Drossel } from "./client.js";
 import { isClosed } from "./connection.js";
 import { guard } from "./guard.js";
 import type { LimitOptions } from "./limit-options.js";
-import { scopeOf, warnIfShared } from "./nestjs-names.js";
-import { rateName } from "./rate-names.js";
+import { ControllerReader, scopeOf } from "./nestjs-names.js";
 import { patternOf } from "./route-pattern.js";
 import { callerLine } from "./route-rate.js";
 import { onEnd } from "./server-response.js";
@@ -40,7 +39,7 @@ export function limit<R extends object>(
 ): CanActivate | Type<CanActivate> {
   const line = callerLine(1);
   if ("check" in first) {
-    return new LimitGuard(first, second, line);
+    return instantiable(new LimitGuard(first, second, line));
   }
   const options = first;
   class InjectedLimitGuard extends LimitGuard<R> {
@@ -52,19 +51,35 @@ export function limit<R extends object>(
   return mixin<CanActivate>(InjectedLimitGuard);
 }
 
+/** Returns a guard that is also a class. `@UseGuards` then has Nest instantiate it, and inject the modules. */
+function instantiable(limitGuard: CanActivate): CanActivate {
+  class BoundLimitGuard extends ControllerReader {
+    static canActivate(context: ExecutionContext): ReturnType<CanActivate["canActivate"]> {
+      return limitGuard.canActivate(context);
+    }
+
+    canActivate(context: ExecutionContext): ReturnType<CanActivate["canActivate"]> {
+      return BoundLimitGuard.canActivate(context);
+    }
+  }
+  mixin(BoundLimitGuard);
+  return BoundLimitGuard;
+}
+
 /** Returns the HTTP request of a GraphQL handler, which Nest puts in its context, or another handler's first argument. */
 function underlyingRequest(context: ExecutionContext): unknown {
   const isGraphQL = context.getType<string>() === "graphql";
   return (isGraphQL ? context.getArgByIndex<{ req?: object } | undefined>(2)?.req : context.getArgByIndex(0)) ?? {};
 }
 
-class LimitGuard<R extends object> implements CanActivate {
+class LimitGuard<R extends object> extends ControllerReader implements CanActivate {
   readonly #drossel: Drossel;
   readonly #unnamedRate: string | undefined;
   readonly #decide: ReturnType<typeof guard<R>>;
   readonly #skip: LimitOptions<R>["skip"];
 
   constructor(drossel: Drossel, options: LimitOptions<R>, line: string) {
+    super();
     if ("onDeny" in options) {
       throw new TypeError("drossel: a NestJS guard has no option onDeny; use an exception filter");
     }
@@ -86,10 +101,7 @@ class LimitGuard<R extends object> implements CanActivate {
     const request = context.switchToHttp().getRequest<R & NestRequest>();
     const reply = context.switchToHttp().getResponse<ServerResponse | FastifyReply>();
     const response = "raw" in reply ? reply.raw : reply;
-    const scope = scopeOf(context.getClass(), context.getHandler());
-    if (this.#unnamedRate) {
-      warnIfShared(this.#drossel, rateName(this.#unnamedRate, scope), context.getClass());
-    }
+    const scope = this.#unnamedRate && scopeOf(this.#drossel, this.#unnamedRate, context.getClass(), context.getHandler());
     const { status, headers, body = "", stale, ender } = await this.#decide(request, {
       method: request.method,
       host: request.hostname,

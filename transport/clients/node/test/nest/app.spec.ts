@@ -3,7 +3,7 @@
 import {
   type CanActivate, Controller, Get, type INestApplication, Inject, Injectable, mixin, type Provider, type Type, UseGuards,
 } from "@nestjs/common";
-import { APP_GUARD, Reflector } from "@nestjs/core";
+import { APP_GUARD, ModulesContainer, Reflector } from "@nestjs/core";
 import { ExecutionContextHost } from "@nestjs/core/helpers/execution-context-host";
 import { ExpressAdapter } from "@nestjs/platform-express";
 import { FastifyAdapter } from "@nestjs/platform-fastify";
@@ -44,6 +44,10 @@ class Routes {
   }
 }
 
+it("does not patch Nest's container", () => {
+  expect(ModulesContainer.prototype.set).toBe(Map.prototype.set);
+});
+
 it("asks skip before it refuses a GraphQL handler", async () => {
   const context = new ExecutionContextHost([undefined, {}, { req: { originalUrl: "/graphql" } }, {}]);
   context.setType("graphql");
@@ -52,7 +56,7 @@ it("asks skip before it refuses a GraphQL handler", async () => {
   await expect(skipping("/other").canActivate(context)).rejects.toThrow("limits HTTP routes");
 });
 
-it("warns if it cannot see the modules, and two controllers share a default name", async () => {
+it("warns if it cannot see the modules, and two controllers have one name", async () => {
   const warn = jest.spyOn(console, "warn").mockImplementation(() => {});
   const guard = limit(new FakeDrossel(), { rate: "5/min" });
   const incoming = { method: "GET", hostname: "a", originalUrl: "/", ip: "192.0.2.1", headers: {} };
@@ -99,15 +103,17 @@ describe("default names", () => {
   }
 
   const global = [{ provide: APP_GUARD, useClass: limit(five) }];
+  const instance = { provide: APP_GUARD, useValue: limit(fake, five) };
   const named = { ...five, policy: "users" };
 
   it.each<[string, Type[], Provider[], string[]]>([
     ["namesakes", [users("v0", limit(five)), users("v1", limit(five))], [], [plain, second]],
     ["guards with a client", [users("v0", limit(fake, five)), users("v1", limit(fake, five))], [], [plain, second]],
     ["a global guard", [users("v0"), users("v1")], global, [plain, second]],
-    ["a global instance", [users("v0"), users("v1")], [{ provide: APP_GUARD, useValue: limit(fake, five) }], [plain, second]],
+    ["a global instance and a listed guard", [users("v0"), users("v1"), users("v2", limit(fake, five))], [instance], [plain, second]],
     ["a global and a listed guard", [users("v0"), users("v1", limit(five))], global, [plain, second]],
     ["a subclass", [users("v0", Subclass), users("v1", limit(five))], [], [plain, second]],
+    ["only subclasses", [users("v0", Subclass), users("v1", Subclass)], [], [plain, second]],
     ["a common name", [users("v0", limit(named)), users("v1", limit(named))], [], ["users", "users"]],
     ["mixins", ["v0", "v1"].map((path) => mixin(users(path, limit(fake, five)))), [], ["5/min:v0.list", "5/min:v1.list"]],
     ["wrapped methods", [Wrapped], [], ["5/min:Wrapped.a", "5/min:Wrapped.b"]],
@@ -123,6 +129,29 @@ describe("default names", () => {
       }
       await app.close();
     }
+  });
+
+  it.each(["useValue", "useFactory", "useGlobalGuards"])("only a global instance, with %s", async (how) => {
+    const warn = jest.spyOn(console, "warn").mockImplementation(() => {});
+    const client = new FakeDrossel();
+    const guard = limit(client, five);
+    const providers = {
+      useValue: [{ provide: APP_GUARD, useValue: guard }],
+      useFactory: [{ provide: APP_GUARD, useFactory: () => guard }],
+    }[how];
+    const controllers = [users("v0"), users("v1")];
+    app = (await Test.createTestingModule({ controllers, providers }).compile()).createNestApplication();
+    if (!providers) {
+      app.useGlobalGuards(guard);
+    }
+    await app.init();
+    for (const path of ["/v1", "/v0", "/v1", "/v0"]) {
+      await get(path, "").expect(200);
+    }
+    await app.close();
+    expect(client.calls.map((call) => call.policy)).toEqual([plain, second, plain, second]);
+    expect(warn).toHaveBeenCalledTimes(1);
+    warn.mockRestore();
   });
 });
 
