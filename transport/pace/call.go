@@ -30,6 +30,7 @@ type call struct {
 	rate      rate
 	admission policy.Request
 	times     backlog.Call   // the template of each attempt
+	attempt   *backlog.Call  // the current one
 	slot      *inflight.Call // of the current attempt; may be nil
 	sentAt    time.Duration
 }
@@ -64,10 +65,12 @@ func (o *Options) newCall(ctx context.Context, s *state, dest string, cost int64
 		s.queues = make(map[queueKey]*queue)
 	}
 	c.times = backlog.Call{Start: now.Sub(s.origin), Deadline: backlog.Never, Cost: max(cost, 1)}
+	c.times.Cancellable = ctx.Done() != nil
 	c.times.Until = min(o.deadline(ctx, now, r.maxWait).Sub(s.origin), backlog.Never)
 	if deadline, ok := ctx.Deadline(); ok && o.Limiter != nil {
 		c.times.Deadline = min(deadline.Sub(s.origin), backlog.Never)
 	}
+	c.attempt = &c.times
 	return c, nil
 }
 
@@ -75,7 +78,7 @@ func (o *Options) newCall(ctx context.Context, s *state, dest string, cost int64
 func (c *call) left() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.timing.Left(&c.times, c.now())
+	return c.timing.Left(c.attempt, c.now())
 }
 
 func (c *call) canWaitUntil(t time.Time) bool { return time.Until(t) <= c.left() }
@@ -89,9 +92,6 @@ func (c *call) waitToSend(ctx context.Context) (err error) {
 	} else {
 		err = c.waitForPolicy(ctx, time.Now().Add(c.left()))
 	}
-	if err != nil {
-		c.noteCancellation(ctx)
-	}
 	c.sentAt = c.now()
 	return err
 }
@@ -103,17 +103,13 @@ func (c *call) answered(ctx context.Context, failed bool) {
 	} else if failed {
 		c.slot.Fail()
 	}
-	c.noteCancellation(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.timing.Answered(c.now()-c.sentAt, c.now())
-}
-
-func (c *call) noteCancellation(ctx context.Context) {
-	if ctx.Err() != nil && c.times.Deadline == backlog.Never {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.timing.Cancelled(c.now()-c.times.Start, c.now())
+	now := c.now()
+	cancelled := ctx.Err() != nil
+	c.attempt.End(cancelled, now)
+	if !cancelled || c.attempt.HasTimedOut(now) { // a timeout shows that answers take at least this long
+		c.timing.Answered(now-c.sentAt, now)
 	}
 }
 

@@ -40,6 +40,7 @@ type result struct {
 func (c *call) waitInBacklog(ctx context.Context) error {
 	woken := make(chan struct{}, 1)
 	attempt := c.times
+	c.attempt = &attempt
 	attempt.Wake = func() {
 		select {
 		case woken <- struct{}{}:
@@ -111,6 +112,9 @@ func (c *call) report(q *queue, attempt *backlog.Call, a result) backlog.State {
 
 func (c *call) leave(ctx context.Context, key queueKey, q *queue, attempt *backlog.Call) {
 	c.mu.Lock()
+	if ctx.Err() != nil {
+		attempt.End(true, c.now())
+	}
 	q.Leave(attempt, c.now())
 	if q.IsEmpty() && c.queues[key] == q {
 		delete(c.queues, key)
@@ -173,7 +177,7 @@ func (c *call) check(ctx context.Context, s backlog.State) (result, error) {
 
 func (c *call) checkPolicy(ctx context.Context) (result, error) {
 	c.mu.Lock()
-	deadline := time.Now().Add(c.timing.QueueTime(&c.times, c.now()))
+	deadline := time.Now().Add(c.timing.QueueTime(c.attempt, c.now()))
 	c.mu.Unlock()
 	err := c.waitForPolicy(ctx, deadline)
 	if denial, ok := errors.AsType[*LimitedError](err); ok && !denial.Decision.Never {

@@ -95,6 +95,7 @@ func (p *player) play(words []string) {
 		p.calls[name] = &backlog.Call{
 			Start: now, Until: now + number(3, time.Minute), Cost: number(4, time.Millisecond).Milliseconds(),
 			Deadline: now + number(5, backlog.Never-now), Wake: func() { p.awake = append(p.awake, name) },
+			Cancellable: true,
 		}
 		p.backlog.Add(p.calls[name], now)
 	case "tick":
@@ -104,7 +105,10 @@ func (p *player) play(words []string) {
 	case "answered":
 		p.timing.Answered(number(3, 0), now)
 	case "cancelled":
-		p.timing.Cancelled(number(3, 0), now)
+		p.calls[name].End(true, now)
+		p.backlog.Leave(p.calls[name], now)
+	case "completed":
+		p.calls[name].End(false, now)
 	default:
 		p.backlog.Answer(p.calls[name], backlog.Outcome(event), number(3, 0), now)
 	}

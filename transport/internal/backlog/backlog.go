@@ -2,7 +2,6 @@ package backlog
 
 import (
 	"slices"
-	"sort"
 	"time"
 )
 
@@ -27,9 +26,10 @@ type Rate struct {
 
 // A Backlog has the unsent calls of one key.
 type Backlog struct {
-	rate   Rate
-	timing *Timing
-	serial uint64
+	rate     Rate
+	timing   *Timing
+	timeouts hiddenTimeouts
+	serial   uint64
 
 	queue    []*Call // the Queued calls, oldest first
 	points   int64   // their cost
@@ -62,6 +62,9 @@ func (b *Backlog) IsEmpty() bool { return len(b.queue)+len(b.waiting)+b.checking
 func (b *Backlog) Add(c *Call, now time.Duration) {
 	b.serial++
 	c.serial = b.serial
+	if c.Cancellable && c.Deadline == Never {
+		c.timeouts = &b.timeouts
+	}
 	position, _ := slices.BinarySearchFunc(b.queue, c, byAge)
 	ahead := int64(float64(b.points) * float64(position) / float64(max(len(b.queue), 1)))
 	b.queueFor(c, b.estimate(c, ahead, now), now)
@@ -83,6 +86,7 @@ func (b *Backlog) Tick(c *Call, now time.Duration) {
 
 // Answer continues after the check of c. wait is the time until its turn, or until a denial ends.
 func (b *Backlog) Answer(c *Call, outcome Outcome, wait, now time.Duration) {
+	c.timeouts.observe(now-c.Start, now)
 	wait = min(wait, Never)
 	if c.State == Booking && outcome != Allowed {
 		b.nextTurn -= b.timeFor(c.Cost)
@@ -130,17 +134,11 @@ func (b *Backlog) Leave(c *Call, now time.Duration) {
 func (b *Backlog) advance(now time.Duration) {
 	b.sweep(now)
 	for len(b.queue) > 0 && b.checking < b.width {
-		c := b.pick(now)
-		next := Admitting
-		at := b.retryAt
-		switch {
-		case c == nil:
-			at = max(at, now+lookahead)
-		case b.closedBy != "":
-			next = Probing
-		case b.rate.Spaced && !c.hadTurn:
-			next = Booking
-			at = max(at, b.nextTurn-lookahead)
+		c := b.queue[0]
+		next, at := b.nextCheck(c)
+		if at <= now {
+			c = b.pick(now)
+			next, at = b.nextCheck(c)
 		}
 		if at > now {
 			if oldest := b.queue[0]; at < oldest.WakeAt {
@@ -157,26 +155,45 @@ func (b *Backlog) advance(now time.Duration) {
 	}
 }
 
-// pick returns the oldest queued call that is not about to be cancelled. Failing that, the youngest has
-// the best chance, unless it certainly has none.
+// nextCheck returns which check a queued call makes next, and when.
+func (b *Backlog) nextCheck(c *Call) (State, time.Duration) {
+	switch {
+	case b.closedBy != "":
+		return Probing, b.retryAt
+	case b.rate.Spaced && !c.hadTurn:
+		return Booking, max(b.retryAt, b.nextTurn-lookahead)
+	}
+	return Admitting, b.retryAt
+}
+
+// pick returns the queued call that asks next.
 func (b *Backlog) pick(now time.Duration) *Call {
 	at := now
 	if b.rate.Count == 0 { // it will also wait in the policy's queue
-		at += b.timing.safeAge(now) / 2
+		at += b.timing.safeAge(b.queue[0], now) / 2
 	}
-	c := b.queue[min(b.firstSafe(at, now), len(b.queue)-1)]
-	if b.timing.isCertain(now) && b.timing.isAtRisk(c, now, now) {
-		return nil
-	}
-	return c
+	return b.queue[b.skipAtRisk(at, now)]
 }
 
-func (b *Backlog) firstSafe(at, now time.Duration) int {
-	if len(b.queue) == 0 || !b.timing.isAtRisk(b.queue[0], at, now) {
-		return 0
+// isAtRisk reports whether c would run into a hidden timeout, if it were sent at the given instant.
+func (b *Backlog) isAtRisk(c *Call, at, now time.Duration) bool {
+	c.timeouts.observe(now-c.Start, now)
+	return at-c.Start > b.timing.safeAge(c, now)
+}
+
+// canOvertake reports whether the youngest queued call has a better chance than c.
+func (b *Backlog) canOvertake(c *Call, at, now time.Duration) bool {
+	return b.isAtRisk(c, at, now) && len(b.queue) > 0 && !b.isAtRisk(b.queue[len(b.queue)-1], at, now)
+}
+
+// skipAtRisk returns the index of the oldest queued call that is not at risk, or else 0.
+func (b *Backlog) skipAtRisk(at, now time.Duration) int {
+	i := 0
+	for i < len(b.queue) && b.canOvertake(b.queue[i], at, now) {
+		b.queue[i].yield(now)
+		i++
 	}
-	since := at - b.timing.safeAge(now)
-	return sort.Search(len(b.queue), func(i int) bool { return b.queue[i].Start >= since })
+	return i
 }
 
 func (b *Backlog) ask(c *Call, state State, now time.Duration) {
@@ -221,7 +238,8 @@ func (b *Backlog) notBooked(c *Call, wait, now time.Duration) {
 
 func (b *Backlog) useTurn(c *Call, now time.Duration) {
 	due := c.WakeAt
-	if b.timing.isAtRisk(c, now, now) && (b.passTurn(c.turn, now) || b.timing.isCertain(now)) {
+	if b.canOvertake(c, now, now) && b.passTurn(c.turn, now) {
+		c.yield(now)
 		b.move(c, Queued)
 	} else if !b.repeatIfLate(c, now-due, now) {
 		b.ask(c, Admitting, now)
@@ -267,6 +285,9 @@ func (b *Backlog) admitted(c *Call, now time.Duration) {
 }
 
 func (b *Backlog) notAdmitted(c *Call, wait, now time.Duration) {
+	if b.rate.Count == 0 { // QueueTime may have cost it its place
+		c.yield(now)
+	}
 	switch {
 	case wait > b.timing.Left(c, now):
 		b.refuse(c, wait)
@@ -275,7 +296,7 @@ func (b *Backlog) notAdmitted(c *Call, wait, now time.Duration) {
 		}
 	case b.rate.Spaced && now+wait <= c.turn.due+lookahead: // a call was slightly late one window ago
 		b.await(c, now+wait)
-	case b.rate.Count == 0 && b.timing.isCertain(now): // rejoin the policy's queue before it runs empty
+	case b.rate.Count == 0 && c.timeouts.shortest(now) != Never: // rejoin the policy's queue before it runs empty
 		b.block(c, min(wait, poll), now)
 	default:
 		c.hadTurn = true
@@ -319,7 +340,7 @@ func (b *Backlog) giveUpTurn(c *Call, now time.Duration) {
 
 // passTurn gives t to the oldest queued call that can use it, and reports whether there is one.
 func (b *Backlog) passTurn(t turn, now time.Duration) bool {
-	for _, c := range b.queue[b.firstSafe(max(t.due, now), now):] {
+	for _, c := range b.queue[b.skipAtRisk(max(t.due, now), now):] {
 		if c.Cost <= t.points && t.due-now <= b.timing.Left(c, now) {
 			c.turn = t
 			b.await(c, t.due)

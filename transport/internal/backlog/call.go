@@ -45,6 +45,8 @@ type Call struct {
 	Cost     int64
 	Wake     func() // reports a change of State or WakeAt; it must not block
 
+	Cancellable bool // without a Deadline, it may have a hidden timeout
+
 	State      State
 	WakeAt     time.Duration
 	RetryAfter time.Duration
@@ -55,6 +57,9 @@ type Call struct {
 	askedAt time.Duration
 	hadTurn bool // the window has denied it, so it needs no other turn
 	missed  bool // it was late for a turn
+
+	timeouts *hiddenTimeouts // those of its backlog; nil if it cannot have one
+	yielded  bool            // it has let younger calls go first
 }
 
 // A turn is a booking at the pacer.

@@ -11,9 +11,8 @@ const (
 	tolerance  = 100 * time.Millisecond
 )
 
-// Timing learns how long a provider takes to answer, and after how long callers cancel calls that have
-// no visible deadline. The zero value has learned nothing.
-type Timing struct{ answers, timeouts samples }
+// Timing learns how long a provider takes to answer. The zero value has learned nothing.
+type Timing struct{ answers samples }
 
 type samples struct {
 	latest, sorted []time.Duration
@@ -37,9 +36,6 @@ func (s *samples) get(now time.Duration) []time.Duration {
 
 // Answered records how long a call was at the provider.
 func (t *Timing) Answered(took, now time.Duration) { t.answers.add(took, now) }
-
-// Cancelled records the age at which a call without a Deadline was cancelled.
-func (t *Timing) Cancelled(age, now time.Duration) { t.timeouts.add(age, now) }
 
 // Cutoff returns the last instant at which c can be sent and still be answered before its deadline.
 func (t *Timing) Cutoff(c *Call, now time.Duration) time.Duration {
@@ -67,36 +63,16 @@ func (t *Timing) usable(timeout, now time.Duration) time.Duration {
 	return timeout - answer - min(answer/2+tolerance, (timeout-answer)/2)
 }
 
-// safeAge returns the age up to which a call is probably answered before it is cancelled.
-func (t *Timing) safeAge(now time.Duration) time.Duration {
-	timeouts := t.timeouts.get(now)
-	if len(timeouts) == 0 {
+// safeAge returns the age up to which c is probably answered before a hidden timeout, or Never.
+func (t *Timing) safeAge(c *Call, now time.Duration) time.Duration {
+	timeout := c.timeouts.shortest(now)
+	if timeout == Never {
 		return Never
 	}
-	return t.usable(timeouts[0], now)
-}
-
-// isAtRisk reports whether c may be cancelled before its answer, if it is sent at the given instant.
-func (t *Timing) isAtRisk(c *Call, at, now time.Duration) bool {
-	timeouts := t.timeouts.get(now)
-	if c.Deadline != Never || len(timeouts) == 0 {
-		return false
-	}
-	hasSurvived := now-c.Start > timeouts[len(timeouts)-1]+tolerance
-	return !hasSurvived && at-c.Start > t.safeAge(now)
-}
-
-// isCertain reports whether the latest cancellations show one common timeout.
-func (t *Timing) isCertain(now time.Duration) bool {
-	timeouts := t.timeouts.get(now)
-	return len(timeouts) > 1 && timeouts[len(timeouts)-1]-timeouts[0] <= tolerance
+	return t.usable(timeout, now)
 }
 
 // QueueTime returns how long c should wait in a policy's queue, where it cannot pass on its place.
 func (t *Timing) QueueTime(c *Call, now time.Duration) time.Duration {
-	left := t.Left(c, now)
-	if t.isCertain(now) && t.isAtRisk(c, now+left, now) {
-		return max(c.Start+t.safeAge(now)-now, 0)
-	}
-	return left
+	return min(t.Left(c, now), max(c.Start+t.safeAge(c, now)-now, 0))
 }

@@ -1,7 +1,7 @@
 // The state machine for the unsent calls of one key. Times are in milliseconds.
 // Go's package backlog explains it, and traces.json tests both.
 
-import { type Call, type State, type Timing, TOLERANCE, type Turn } from "./timing.js";
+import { type Call, HiddenTimeouts, type State, type Timing, TOLERANCE, type Turn } from "./timing.js";
 
 export type Outcome = "allowed" | "denied" | "paused" | "outage" | "bypass";
 
@@ -28,6 +28,7 @@ export function isChecking(state: State): boolean {
 }
 
 export class Backlog {
+  readonly #timeouts = new HiddenTimeouts();
   #serial = 0;
   readonly #queue: Call[] = []; // oldest first
   #points = 0; // their cost
@@ -55,6 +56,9 @@ export class Backlog {
 
   add(call: Call, now: number): void {
     call.serial = ++this.#serial;
+    if (call.cancellable && call.deadline === Infinity) {
+      call.timeouts = this.#timeouts;
+    }
     const ahead = Math.floor(this.#points * position(this.#queue, call) / Math.max(this.#queue.length, 1));
     this.#queueFor(call, this.#estimate(call, ahead, now), now);
     this.#advance(now);
@@ -75,6 +79,7 @@ export class Backlog {
 
   /** Continues after a check. `wait` is the time until the call's turn, or until a denial ends. */
   answer(call: Call, outcome: Outcome, wait: number, now: number): void {
+    call.timeouts?.observe(now - call.start, now);
     if (call.state === "booking" && outcome !== "allowed") {
       this.#nextTurn -= this.#timeFor(call.cost);
     }
@@ -117,18 +122,13 @@ export class Backlog {
     this.#sweep(now);
     while (this.#queue[0] && this.#checking < this.#width) {
       const oldest = this.#queue[0];
-      const call = this.#pick(now);
-      let state: State = "admitting";
-      let at = this.#retryAt;
-      if (!call) {
-        at = Math.max(at, now + LOOKAHEAD);
-      } else if (this.#closedBy) {
-        state = "probing";
-      } else if (this.rate.spaced && !call.hadTurn) {
-        state = "booking";
-        at = Math.max(at, this.#nextTurn - LOOKAHEAD);
+      let call = oldest;
+      let [state, at] = this.#nextCheck(call);
+      if (at <= now) {
+        call = this.#pick(oldest, now);
+        [state, at] = this.#nextCheck(call);
       }
-      if (!call || at > now) {
+      if (at > now) {
         if (at < oldest.wakeAt) {
           oldest.wakeAt = at;
           oldest.wake();
@@ -143,17 +143,38 @@ export class Backlog {
     }
   }
 
-  #pick(now: number): Call | undefined {
-    const at = this.rate.count > 0 ? now : now + this.timing.safeAge(now) / 2; // a policy has its own queue
-    const call = this.#queue[this.#firstSafe(at, now)] ?? this.#queue.at(-1);
-    return call && this.timing.isCertain(now) && this.timing.isAtRisk(call, now, now) ? undefined : call;
+  #nextCheck(call: Call): [State, number] {
+    if (this.#closedBy) {
+      return ["probing", this.#retryAt];
+    } else if (this.rate.spaced && !call.hadTurn) {
+      return ["booking", Math.max(this.#retryAt, this.#nextTurn - LOOKAHEAD)];
+    }
+    return ["admitting", this.#retryAt];
   }
 
-  #firstSafe(at: number, now: number): number {
-    if (!this.#queue[0] || !this.timing.isAtRisk(this.#queue[0], at, now)) {
-      return 0;
+  #pick(oldest: Call, now: number): Call {
+    const at = this.rate.count > 0 ? now : now + this.timing.safeAge(oldest, now) / 2; // a policy has its own queue
+    return this.#queue[this.#skipAtRisk(at, now)] as Call;
+  }
+
+  #isAtRisk(call: Call, at: number, now: number): boolean {
+    call.timeouts?.observe(now - call.start, now);
+    return at - call.start > this.timing.safeAge(call, now);
+  }
+
+  #canOvertake(call: Call, at: number, now: number): boolean {
+    const youngest = this.#queue.at(-1);
+    return this.#isAtRisk(call, at, now) && youngest !== undefined && !this.#isAtRisk(youngest, at, now);
+  }
+
+  #skipAtRisk(at: number, now: number): number {
+    for (const [i, call] of this.#queue.entries()) {
+      if (!this.#canOvertake(call, at, now)) {
+        return i;
+      }
+      call.yield(now);
     }
-    return position(this.#queue, { start: at - this.timing.safeAge(now), serial: 0 });
+    return 0;
   }
 
   #ask(call: Call, state: State, now: number): void {
@@ -196,7 +217,8 @@ export class Backlog {
 
   #useTurn(call: Call, now: number): void {
     const due = call.wakeAt;
-    if (this.timing.isAtRisk(call, now, now) && (this.#passTurn(call.turn, now) || this.timing.isCertain(now))) {
+    if (this.#canOvertake(call, now, now) && this.#passTurn(call.turn, now)) {
+      call.yield(now);
       this.#move(call, "queued");
     } else if (!this.#repeatIfLate(call, now - due, now)) {
       this.#ask(call, "admitting", now);
@@ -238,6 +260,9 @@ export class Backlog {
 
   #notAdmitted(call: Call, wait: number, now: number): void {
     const queue = this.#queue;
+    if (this.rate.count === 0) { // queueTime may have cost it its place
+      call.yield(now);
+    }
     if (wait > this.timing.left(call, now)) {
       this.#refuse(call, wait);
       while (queue[0] && queue[0].cost >= call.cost && wait > this.timing.left(queue[0], now)) {
@@ -245,7 +270,7 @@ export class Backlog {
       }
     } else if (this.rate.spaced && now + wait <= call.turn.due + LOOKAHEAD) {
       this.#move(call, "waiting", now + wait); // a call was slightly late one window ago
-    } else if (this.rate.count === 0 && this.timing.isCertain(now)) { // rejoin the policy's queue before it runs empty
+    } else if (this.rate.count === 0 && call.hiddenTimeout(now) !== Infinity) { // rejoin the policy's queue before it runs empty
       this.#block(call, Math.min(wait, POLL), now);
     } else {
       call.hadTurn = true;
@@ -280,7 +305,7 @@ export class Backlog {
   }
 
   #passTurn(turn: Turn, now: number): boolean {
-    for (let i = this.#firstSafe(Math.max(turn.due, now), now); i < this.#queue.length; i++) {
+    for (let i = this.#skipAtRisk(Math.max(turn.due, now), now); i < this.#queue.length; i++) {
       const call = this.#queue[i] as Call;
       if (call.cost <= turn.points && turn.due - now <= this.timing.left(call, now)) {
         call.turn = turn;
@@ -367,7 +392,7 @@ export class Backlog {
 }
 
 /** Returns how many of the sorted calls are older than the given one. */
-function position(calls: Call[], { start, serial }: Pick<Call, "start" | "serial">): number {
+function position(calls: Call[], { start, serial }: Call): number {
   let low = 0;
   let high = calls.length;
   while (low < high) {

@@ -107,26 +107,24 @@ async function sendInTurn(
   signal: AbortSignal | undefined,
   send: () => Promise<Response>,
 ): Promise<Response> {
-  const { answers, timeouts } = turns.timing;
+  call.cancellable = signal !== undefined;
+  const held = await turns.wait(key, call, signal);
+  const release = async (failed: boolean) => held?.release(() => held.reservation.settle(undefined, { failed }));
+  const sentAt = performance.now();
   try {
-    const held = await turns.wait(key, call, signal);
-    const release = async (failed: boolean) => held?.release(() => held.reservation.settle(undefined, { failed }));
-    const sentAt = performance.now();
-    try {
-      const response = await send();
-      const failed = response.status === 429 || response.status >= 500;
-      return held ? await holdUntilRead(response, signal, () => release(failed)) : response;
-    } catch (error) {
-      await release(!signal?.aborted);
-      throw error;
-    } finally {
-      answers.add(performance.now() - sentAt, performance.now());
-    }
+    const response = await send();
+    const failed = response.status === 429 || response.status >= 500;
+    return held ? await holdUntilRead(response, signal, () => release(failed)) : response;
   } catch (error) {
-    if (signal?.aborted) {
-      timeouts.add(performance.now() - call.start, performance.now());
-    }
+    await release(!signal?.aborted);
     throw error;
+  } finally {
+    const now = performance.now();
+    const cancelled = signal?.aborted ?? false;
+    call.end(cancelled, now);
+    if (!cancelled || call.hasTimedOut(now)) { // a timeout shows that answers take at least this long
+      turns.timing.answers.add(now - sentAt, now);
+    }
   }
 }
 

@@ -5,6 +5,7 @@ export type State =
 
 export const TOLERANCE = 100;
 const MAX_SAMPLES = 8;
+const MIN_TIMEOUTS = 3;
 const SAMPLE_LIFE = 60_000;
 
 export interface Turn {
@@ -25,31 +26,91 @@ export class Call {
   askedAt = 0;
   hadTurn = false; // the window has denied it, so it needs no other turn
   missed = false; // it was late for a turn
+  cancellable = false; // without a deadline, it may have a hidden timeout
+  timeouts?: HiddenTimeouts; // those of its backlog, if it can have one
+  #yielded = false;
 
   /** `until` ends the wrapper's longest wait, and at `deadline` the caller needs the answer. */
-  constructor(readonly start: number, readonly until: number, readonly deadline: number, readonly cost: number) {}
+  constructor(readonly start: number, public until: number, readonly deadline: number, readonly cost: number) {}
+
+  hiddenTimeout(now: number): number {
+    return this.timeouts?.shortest(now) ?? Infinity;
+  }
+
+  hasTimedOut(now: number): boolean {
+    return now + TOLERANCE >= Math.min(this.deadline, this.start + this.hiddenTimeout(now));
+  }
+
+  /** Records that the provider has answered the call, or that its caller has cancelled it. */
+  end(cancelled: boolean, now: number): void {
+    this.timeouts?.record(now - this.start, cancelled, now);
+  }
+
+  /** Extends the wait by the longest time for which younger calls may go first. */
+  yield(now: number): void {
+    if (this.timeouts && !this.#yielded && this.hiddenTimeout(now) !== Infinity) {
+      this.#yielded = true;
+      this.until += this.timeouts.longest + TOLERANCE;
+    }
+  }
 }
 
 class Samples {
   #latest: number[] = [];
   #sorted: number[] = [];
-  #at = 0;
+  at = 0;
 
   add(value: number, now: number): void {
     this.#latest = this.get(now).length > 0 ? [...this.#latest, value].slice(-MAX_SAMPLES) : [value];
     this.#sorted = this.#latest.toSorted((a, b) => a - b);
-    this.#at = now;
+    this.at = now;
   }
 
   get(now: number): number[] {
-    return now - this.#at > SAMPLE_LIFE ? [] : this.#sorted;
+    return now - this.at > SAMPLE_LIFE ? [] : this.#sorted;
   }
 }
 
-/** Learns how long answers take, and after how long callers cancel calls that have no visible deadline. */
+/** Detects that the calls of one backlog run into timeouts that are not their deadline. */
+export class HiddenTimeouts {
+  #ages = new Samples(); // of the latest cancelled calls
+  longest = 0; // of all of them
+
+  /** Returns the shortest timeout that more than one call has run into. */
+  shortest(now: number): number {
+    const ages = this.#ages.get(now);
+    return ages.length < MIN_TIMEOUTS ? Infinity : ages[1] as number;
+  }
+
+  /** Forgets the timeouts if a call of this age disproves them. */
+  observe(age: number, now: number): void {
+    if (age > this.longest + TOLERANCE || this.#ages.get(now).length === 0) {
+      this.#forget();
+    }
+  }
+
+  record(age: number, cancelled: boolean, now: number): void {
+    if (cancelled) {
+      this.longest = Math.max(this.longest, age);
+      if (now - this.#ages.at > TOLERANCE) { // calls that are cancelled together count once
+        this.#ages.add(age, now);
+      }
+    } else if (this.shortest(now) === Infinity) {
+      this.#forget();
+    } else {
+      this.observe(age, now);
+    }
+  }
+
+  #forget(): void {
+    this.#ages = new Samples();
+    this.longest = 0;
+  }
+}
+
+/** Learns how long answers take. */
 export class Timing {
   readonly answers = new Samples();
-  readonly timeouts = new Samples();
 
   /** Returns the last instant at which a call can be sent and still be answered before its deadline. */
   cutoff(call: Call, now: number): number {
@@ -60,34 +121,14 @@ export class Timing {
     return Math.max(Math.min(call.until, this.cutoff(call, now)) - now, 0);
   }
 
-  safeAge(now: number): number {
-    const [shortest] = this.timeouts.get(now);
-    return shortest === undefined ? Infinity : this.#usable(shortest, now);
-  }
-
-  /** Reports whether a call that is sent at `at` may be cancelled before its answer. */
-  isAtRisk(call: Call, at: number, now: number): boolean {
-    const longest = this.timeouts.get(now).at(-1);
-    if (call.deadline !== Infinity || longest === undefined) {
-      return false;
-    }
-    const hasSurvived = now - call.start > longest + TOLERANCE;
-    return !hasSurvived && at - call.start > this.safeAge(now);
-  }
-
-  /** Reports whether the latest cancellations show one common timeout. */
-  isCertain(now: number): boolean {
-    const timeouts = this.timeouts.get(now);
-    return timeouts.length > 1 && Math.max(...timeouts) - Math.min(...timeouts) <= TOLERANCE;
+  /** Returns the age up to which a call is probably answered before a hidden timeout. */
+  safeAge(call: Call, now: number): number {
+    return this.#usable(call.hiddenTimeout(now), now);
   }
 
   /** Returns how long a call should wait in a policy's queue, where it cannot pass on its place. */
   queueTime(call: Call, now: number): number {
-    const left = this.left(call, now);
-    if (this.isCertain(now) && this.isAtRisk(call, now + left, now)) {
-      return Math.max(call.start + this.safeAge(now) - now, 0);
-    }
-    return left;
+    return Math.min(this.left(call, now), Math.max(call.start + this.safeAge(call, now) - now, 0));
   }
 
   #usable(timeout: number, now: number): number {

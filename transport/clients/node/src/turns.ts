@@ -58,6 +58,9 @@ export class Turns {
       return await this.#follow(backlog, key, call, signal);
     } finally {
       signal?.removeEventListener("abort", onAbort);
+      if (signal?.aborted) {
+        call.end(true, performance.now());
+      }
       const abandoned = this.#abandoned.get(call);
       if (abandoned) { // it still counts as a check in flight, which bounds the number of such requests
         void abandoned.then(() => this.#leave(backlog, id, call));

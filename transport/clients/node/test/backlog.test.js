@@ -37,11 +37,17 @@ for (const { name: title, rate, steps } of traces) {
       if (event === "add") {
         calls[name] = new Call(now, now + (ms ?? 60_000), now + timeout, cost);
         calls[name].wake = () => awake.add(name);
+        calls[name].cancellable = true;
       }
       if (["add", "tick", "leave"].includes(event)) {
         backlog[event](calls[name], now);
-      } else if (name === "-") {
-        (event === "answered" ? timing.answers : timing.timeouts).add(ms, now);
+      } else if (event === "answered") {
+        timing.answers.add(ms, now);
+      } else if (event === "cancelled") {
+        calls[name].end(true, now);
+        backlog.leave(calls[name], now);
+      } else if (event === "completed") {
+        calls[name].end(false, now);
       } else {
         backlog.answer(calls[name], event, ms ?? 0, now);
       }

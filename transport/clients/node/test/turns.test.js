@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { Drossel, pacedFetch } from "../dist/index.js";
+import { FakeDrossel } from "../dist/testing.js";
 import { batched, mockNode } from "./mock.js";
 
 test("cancels the late grant of an aborted call", async (t) => {
@@ -19,3 +20,24 @@ test("cancels the late grant of an aborted call", async (t) => {
   grant({ allowed: true, id: "r1", life: "30s" });
   assert.equal((await node.next("/v1/cancel")).id, "r1");
 });
+
+for (const timeoutMs of [undefined, 120_000]) {
+  test(`aborted calls do not shorten the wait of a later one, with timeoutMs ${timeoutMs}`, async (t) => {
+    let now = 0;
+    t.mock.method(performance, "now", () => now);
+    const client = new FakeDrossel();
+    const check = t.mock.method(client, "checkEncoded");
+    let abort;
+    const fetch = async () => {
+      now += 50_000;
+      abort.abort();
+      throw abort.signal.reason;
+    };
+    const paced = pacedFetch(client, "partner", { fetch, timeoutMs });
+    for (let i = 0; i < 5; i++) {
+      abort = new AbortController();
+      await assert.rejects(paced("https://api.test", { signal: abort.signal }), { name: "AbortError" });
+    }
+    assert.deepEqual(check.mock.calls.map((call) => call.arguments[1].maxWaitMs), Array(5).fill(60_000));
+  });
+}

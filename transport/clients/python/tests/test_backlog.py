@@ -48,8 +48,13 @@ def test_trace(trace):
             calls[name].wake = partial(awake.append, name)
         if event in ("add", "tick", "leave"):
             getattr(backlog, event)(calls[name], now)
-        elif name == "-":
-            (timing.answers if event == "answered" else timing.timeouts).add(numbers[0], now)
+        elif event == "answered":
+            timing.answers.add(numbers[0], now)
+        elif event == "cancelled":
+            calls[name].end(True, now)
+            backlog.leave(calls[name], now)
+        elif event == "completed":
+            calls[name].end(False, now)
         else:
             backlog.answer(calls[name], event, numbers[0] if numbers else 0, now)
         seen = {each: describe(each, call) for each, call in calls.items() if each in awake}

@@ -214,6 +214,30 @@ def test_late_grant_of_a_cancelled_call_is_cancelled(node, monkeypatch):
     assert node.sent("/v1/cancel") == [{"id": "r1"}]
 
 
+@pytest.mark.parametrize("timeout", [None, 120])
+def test_cancelled_calls_do_not_shorten_the_wait_of_a_later_one(node, monkeypatch, timeout):
+    now = 0
+    monkeypatch.setattr("drossel._paced.now_ms", lambda: now)
+    monkeypatch.setattr("drossel._turns.now_ms", lambda: now)
+    node.answers["/v1/check"] = {"allowed": True}
+
+    async def cancel(_: httpx.Request) -> httpx.Response:
+        nonlocal now
+        now += 50_000
+        raise asyncio.CancelledError
+
+    async def main() -> None:
+        async with AsyncDrossel(node.url, timeout=PATIENCE) as drossel:
+            transport = AsyncPacedTransport(drossel, "partner", transport=httpx.MockTransport(cancel))
+            for _ in range(5):
+                with pytest.raises(asyncio.CancelledError), anyio.fail_after(timeout):
+                    await httpx.AsyncClient(transport=transport).get(API)
+
+    asyncio.run(main())
+    waits = [check["max_wait"] for check in node.sent("/v1/check")]
+    assert waits == [waits[0]] * 5
+
+
 def test_outage(drossel):
     provider = Provider()
     with fake(drossel) as double:

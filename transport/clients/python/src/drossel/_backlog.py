@@ -8,7 +8,7 @@ from math import inf
 from operator import attrgetter
 from typing import Literal, NamedTuple, TypeAlias
 
-from ._timing import TOLERANCE, Call, State, Timing, Turn
+from ._timing import TOLERANCE, Call, HiddenTimeouts, State, Timing, Turn
 
 Outcome: TypeAlias = Literal["allowed", "denied", "paused", "outage", "bypass"]
 
@@ -38,6 +38,7 @@ class Backlog:
     def __init__(self, rate: Rate, timing: Timing) -> None:
         self._rate = rate
         self._timing = timing
+        self._timeouts = HiddenTimeouts()
         self._serial = 0
         self._queue: list[Call] = []  # oldest first
         self._points = 0  # their cost
@@ -60,6 +61,8 @@ class Backlog:
     def add(self, call: Call, now: float) -> None:
         self._serial += 1
         call.serial = self._serial
+        if call.deadline == inf:
+            call.timeouts = self._timeouts
         ahead = self._points * bisect_left(self._queue, _age(call), key=_age) // max(len(self._queue), 1)
         self._queue_for(call, self._estimate(call, ahead, now), now)
         self._advance(now)
@@ -76,6 +79,8 @@ class Backlog:
 
     def answer(self, call: Call, outcome: Outcome, wait: float, now: float) -> None:
         """Continues after a check. `wait` is the time until the call's turn, or until a denial ends."""
+        if call.timeouts:
+            call.timeouts.observe(now - call.start, now)
         if call.state == "booking" and outcome != "allowed":
             self._next_turn -= self._time_for(call.cost)
         if outcome == "bypass":
@@ -113,17 +118,12 @@ class Backlog:
         """Starts the checks that are due. The oldest queued call has the timer for the next one."""
         self._sweep(now)
         while self._queue and self._checking < self._width:
-            call = self._pick(now)
-            state: State = "admitting"
-            at = self._retry_at
-            if not call:
-                at = max(at, now + _LOOKAHEAD)
-            elif self._closed_by:
-                state = "probing"
-            elif self._rate.spaced and not call.had_turn:
-                state = "booking"
-                at = max(at, self._next_turn - _LOOKAHEAD)
-            if not call or at > now:
+            call = self._queue[0]
+            state, at = self._next_check(call)
+            if at <= now:
+                call = self._pick(now)
+                state, at = self._next_check(call)
+            if at > now:
                 if at < (oldest := self._queue[0]).wake_at:
                     oldest.wake_at = at
                     oldest.wake()
@@ -133,15 +133,33 @@ class Backlog:
             else:
                 self._ask(call, state, now)
 
-    def _pick(self, now: float) -> Call | None:
-        at = now if self._rate.amount else now + self._timing.safe_age(now) / 2  # a policy has its own queue
-        call = self._queue[min(self._first_safe(at, now), len(self._queue) - 1)]
-        return None if self._timing.is_certain(now) and self._timing.is_at_risk(call, now, now) else call
+    def _next_check(self, call: Call) -> tuple[State, float]:
+        if self._closed_by:
+            return "probing", self._retry_at
+        if self._rate.spaced and not call.had_turn:
+            return "booking", max(self._retry_at, self._next_turn - _LOOKAHEAD)
+        return "admitting", self._retry_at
 
-    def _first_safe(self, at: float, now: float) -> int:
-        if not self._queue or not self._timing.is_at_risk(self._queue[0], at, now):
-            return 0
-        return bisect_left(self._queue, (at - self._timing.safe_age(now), 0), key=_age)
+    def _pick(self, now: float) -> Call:
+        at = now
+        if not self._rate.amount:  # a policy has its own queue
+            at += self._timing.safe_age(self._queue[0], now) / 2
+        return self._queue[self._skip_at_risk(at, now)]
+
+    def _is_at_risk(self, call: Call, at: float, now: float) -> bool:
+        if call.timeouts:
+            call.timeouts.observe(now - call.start, now)
+        return at - call.start > self._timing.safe_age(call, now)
+
+    def _can_overtake(self, call: Call, at: float, now: float) -> bool:
+        return self._is_at_risk(call, at, now) and bool(self._queue) and not self._is_at_risk(self._queue[-1], at, now)
+
+    def _skip_at_risk(self, at: float, now: float) -> int:
+        for i, call in enumerate(self._queue):
+            if not self._can_overtake(call, at, now):
+                return i
+            call.yield_turn(now)
+        return 0
 
     def _ask(self, call: Call, state: State, now: float) -> None:
         if now > self._timing.cutoff(call, now) + TOLERANCE:
@@ -176,8 +194,8 @@ class Backlog:
 
     def _use_turn(self, call: Call, now: float) -> None:
         due = call.wake_at
-        is_at_risk = self._timing.is_at_risk(call, now, now)
-        if is_at_risk and (self._pass_turn(call.turn, now) or self._timing.is_certain(now)):
+        if self._can_overtake(call, now, now) and self._pass_turn(call.turn, now):
+            call.yield_turn(now)
             self._move(call, "queued")
         elif not self._repeat_if_late(call, now - due, now):
             self._ask(call, "admitting", now)
@@ -210,14 +228,16 @@ class Backlog:
 
     def _not_admitted(self, call: Call, wait: float, now: float) -> None:
         queue = self._queue
+        if not self._rate.amount:  # queue_time may have cost it its place
+            call.yield_turn(now)
         if wait > self._timing.left(call, now):
             self._refuse(call, wait)
             while queue and queue[0].cost >= call.cost and wait > self._timing.left(queue[0], now):
                 self._refuse(queue[0], wait)
         elif self._rate.spaced and now + wait <= call.turn.due + _LOOKAHEAD:
             self._move(call, "waiting", now + wait)  # a call was slightly late one window ago
-        elif not self._rate.amount and self._timing.is_certain(now):  # rejoin the policy's queue before it runs empty
-            self._block(call, min(wait, _POLL), now)
+        elif not self._rate.amount and call.hidden_timeout(now) != inf:
+            self._block(call, min(wait, _POLL), now)  # rejoin the policy's queue before it runs empty
         else:
             call.had_turn = True
             self._block(call, wait, now)
@@ -243,7 +263,7 @@ class Backlog:
             self._next_turn -= self._time_for(turn.points)
 
     def _pass_turn(self, turn: Turn, now: float) -> bool:
-        for i in range(self._first_safe(max(turn.due, now), now), len(self._queue)):
+        for i in range(self._skip_at_risk(max(turn.due, now), now), len(self._queue)):
             call = self._queue[i]
             if call.cost <= turn.points and turn.due - now <= self._timing.left(call, now):
                 call.turn = turn

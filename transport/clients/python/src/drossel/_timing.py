@@ -11,6 +11,7 @@ State: TypeAlias = Literal[
 
 TOLERANCE = 100
 _MAX_SAMPLES = 8
+_MIN_TIMEOUTS = 3
 _SAMPLE_LIFE = 60_000
 
 
@@ -41,6 +42,25 @@ class Call:
     asked_at: float = 0
     had_turn: bool = False  # the window has denied it, so it needs no other turn
     missed: bool = False  # it was late for a turn
+    timeouts: "HiddenTimeouts | None" = None  # those of its backlog, unless it has a deadline
+    yielded: bool = False
+
+    def hidden_timeout(self, now: float) -> float:
+        return self.timeouts.shortest(now) if self.timeouts else inf
+
+    def has_timed_out(self, now: float) -> bool:
+        return now + TOLERANCE >= min(self.deadline, self.start + self.hidden_timeout(now))
+
+    def end(self, cancelled: bool, now: float) -> None:
+        """Records that the provider has answered the call, or that its caller has cancelled it."""
+        if self.timeouts:
+            self.timeouts.record(now - self.start, cancelled, now)
+
+    def yield_turn(self, now: float) -> None:
+        """Extends the wait by the longest time for which younger calls may go first."""
+        if self.timeouts and not self.yielded and self.hidden_timeout(now) != inf:
+            self.yielded = True
+            self.until += self.timeouts.longest + TOLERANCE
 
 
 class _Samples:
@@ -49,23 +69,57 @@ class _Samples:
     def __init__(self) -> None:
         self._latest: list[float] = []
         self._sorted: list[float] = []
-        self._at = 0.0
+        self.at = 0.0
 
     def add(self, value: float, now: float) -> None:
         self._latest = [*self._latest, value][-_MAX_SAMPLES:] if self.get(now) else [value]
         self._sorted = sorted(self._latest)
-        self._at = now
+        self.at = now
 
     def get(self, now: float) -> list[float]:
-        return [] if now - self._at > _SAMPLE_LIFE else self._sorted
+        return [] if now - self.at > _SAMPLE_LIFE else self._sorted
+
+
+class HiddenTimeouts:
+    """Detects that the calls of one backlog run into timeouts that are not their deadline.
+
+    It needs no lock, because blocking calls are never cancelled, and each event loop has its own backlogs.
+    """
+
+    def __init__(self) -> None:
+        self._ages = _Samples()  # of the latest cancelled calls
+        self.longest = 0.0  # of all of them
+
+    def shortest(self, now: float) -> float:
+        """Returns the shortest timeout that more than one call has run into."""
+        ages = self._ages.get(now)
+        return inf if len(ages) < _MIN_TIMEOUTS else ages[1]
+
+    def observe(self, age: float, now: float) -> None:
+        """Forgets the timeouts if a call of this age disproves them."""
+        if age > self.longest + TOLERANCE or not self._ages.get(now):
+            self._forget()
+
+    def record(self, age: float, cancelled: bool, now: float) -> None:
+        if cancelled:
+            self.longest = max(self.longest, age)
+            if now - self._ages.at > TOLERANCE:  # calls that are cancelled together count once
+                self._ages.add(age, now)
+        elif self.shortest(now) == inf:
+            self._forget()
+        else:
+            self.observe(age, now)
+
+    def _forget(self) -> None:
+        self._ages = _Samples()
+        self.longest = 0
 
 
 class Timing:
-    """Learns how long answers take, and after how long callers cancel calls that have no visible deadline."""
+    """Learns how long answers take."""
 
     def __init__(self) -> None:
         self.answers = _Samples()
-        self.timeouts = _Samples()
 
     def cutoff(self, call: Call, now: float) -> float:
         """Returns the last instant at which a call can be sent and still be answered before its deadline."""
@@ -74,29 +128,13 @@ class Timing:
     def left(self, call: Call, now: float) -> float:
         return max(min(call.until, self.cutoff(call, now)) - now, 0)
 
-    def safe_age(self, now: float) -> float:
-        timeouts = self.timeouts.get(now)
-        return self._usable(timeouts[0], now) if timeouts else inf
-
-    def is_at_risk(self, call: Call, at: float, now: float) -> bool:
-        """Reports whether a call that is sent at `at` may be cancelled before its answer."""
-        timeouts = self.timeouts.get(now)
-        if call.deadline != inf or not timeouts:
-            return False
-        has_survived = now - call.start > timeouts[-1] + TOLERANCE
-        return not has_survived and at - call.start > self.safe_age(now)
-
-    def is_certain(self, now: float) -> bool:
-        """Reports whether the latest cancellations show one common timeout."""
-        timeouts = self.timeouts.get(now)
-        return len(timeouts) > 1 and timeouts[-1] - timeouts[0] <= TOLERANCE
+    def safe_age(self, call: Call, now: float) -> float:
+        """Returns the age up to which a call is probably answered before a hidden timeout."""
+        return self._usable(call.hidden_timeout(now), now)
 
     def queue_time(self, call: Call, now: float) -> float:
         """Returns how long a call should wait in a policy's queue, where it cannot pass on its place."""
-        left = self.left(call, now)
-        if self.is_certain(now) and self.is_at_risk(call, now + left, now):
-            return max(call.start + self.safe_age(now) - now, 0)
-        return left
+        return min(self.left(call, now), max(call.start + self.safe_age(call, now) - now, 0))
 
     def _usable(self, timeout: float, now: float) -> float:
         answers = self.answers.get(now)

@@ -1,5 +1,6 @@
 """Makes the checks that the backlog of outgoing calls asks for."""
 
+import asyncio
 import random
 import threading
 import time
@@ -76,6 +77,9 @@ class Turns:
 
         try:
             return await self._follow(backlogs, backlog, key, call)
+        except asyncio.CancelledError:
+            call.end(True, now_ms())
+            raise
         finally:
             is_limited = call.state == "limited"
             if ended := self._abandoned.pop(call, None):
