@@ -127,8 +127,13 @@ func TestNodeQuickStart(t *testing.T) {
 // dependencies and the client.
 func installNodeProject(t *testing.T, name string) string {
 	t.Helper()
+	return installNodeProjectFrom(t, filepath.Join(nodeClient(t), "test", name))
+}
+
+func installNodeProjectFrom(t *testing.T, source string) string {
+	t.Helper()
 	client, dir := nodeClient(t), t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS(filepath.Join(client, "test", name))); err != nil {
+	if err := os.CopyFS(dir, os.DirFS(source)); err != nil {
 		t.Fatal(err)
 	}
 	runNodeTool(t, client, "npm", "pack", "--ignore-scripts", "--pack-destination", dir)
@@ -210,9 +215,15 @@ func TestNodeClientInWorkerd(t *testing.T) {
 // nodeTestAtDaemon runs a command with the URL of a new daemon in LIMITER_URL.
 func nodeTestAtDaemon(t *testing.T, dir string, argv ...string) {
 	t.Helper()
-	d := startSwift(t, append(patient, "--policy", filepath.Join(nodeClient(t), "test/daemon/limits.yaml"),
+	runNodeTool(t, dir, append([]string{"env", startNodeTestDaemon(t, nodeClient(t))}, argv...)...)
+}
+
+// startNodeTestDaemon starts a daemon for the tests in a client's directory, and returns "LIMITER_URL=...".
+func startNodeTestDaemon(t *testing.T, client string) string {
+	t.Helper()
+	d := startSwift(t, append(patient, "--policy", filepath.Join(client, "test/daemon/limits.yaml"),
 		"--data-dir", t.TempDir(), "--usage-interval", "1s")...)
-	runNodeTool(t, dir, append([]string{"env", "LIMITER_URL=http://" + d.http}, argv...)...)
+	return "LIMITER_URL=http://" + d.http
 }
 
 // TestNodeBackend covers Admin, API keys and rates in code.

@@ -119,6 +119,8 @@ stage_interop() {
 	tests -timeout 20m ./test/e2e -run 'TestNewestFrameworks|TestNodeClientInWorkerd|TestNodeClientInNest' -long
 	tests -timeout 30m ./test/e2e -run TestGeneratedClients -long
 	(cd test/bench && tests -timeout 30m -run TestSameAsRatelimit -others -v . | grep -v '^=== ')
+	step "the last release's client tests against the current clients"
+	tests -timeout 30m ./test/e2e -run TestClientTestsOfLastRelease -long
 }
 
 stage_measurements() {

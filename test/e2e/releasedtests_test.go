@@ -1,0 +1,177 @@
+package e2e
+
+import (
+	"io/fs"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/drossel-dev/drossel/test/release"
+)
+
+const tracesSetTimeout = "the trace sets a learned timeout through an internal API. " +
+	"One or two cancellations no longer reorder or hold back other calls"
+
+// expectedDifferences has, for each suite, the tests of release.Last that fail with the current clients,
+// and why. A Go file that does not compile is listed by its name. Empty it when release.Last changes.
+var expectedDifferences = map[string]map[string]string{
+	"transport/pace": {
+		"traces_test.go": "it calls the internal Timing.Cancelled, but each backlog now detects its own timeouts",
+	},
+	"Node.js": {
+		"a call that is about to be cancelled passes on its turn, and gets another if it survives": tracesSetTimeout,
+		"a call is held back just before a certain timeout":                                        tracesSetTimeout,
+		"a policy's queue is joined by a call that has time for it":                                tracesSetTimeout,
+	},
+	"NestJS": {
+		"a global instance": "Nest is no longer patched, and injects nothing into a global instance. " +
+			"Without another guard, controllers of one name are numbered by their first request",
+	},
+	"Python": {
+		"test_trace[a call that is about to be cancelled passes on its turn, and gets another if it survives]": tracesSetTimeout,
+		"test_trace[a call is held back just before a certain timeout]":                                        tracesSetTimeout,
+		"test_trace[a policy's queue is joined by a call that has time for it]":                                tracesSetTimeout,
+	},
+}
+
+var goClientPackages = []string{
+	"node/limit", "transport/api", "transport/headers", "transport/interceptor", "transport/llm",
+	"transport/middleware", "transport/pace", "transport/tracing",
+}
+
+// TestClientTestsOfLastRelease runs the last release's own tests against the current clients, so that
+// editing a test cannot hide a change of behaviour.
+func TestClientTestsOfLastRelease(t *testing.T) {
+	takesLong(t)
+	tree := treeWithReleasedTests(t)
+	suites := map[string]func(t *testing.T, tree string) (failed []string){
+		"Node.js": runReleasedNodeTests,
+		"NestJS":  runReleasedNestTests,
+		"Python":  runReleasedPythonTests,
+	}
+	for _, pkg := range goClientPackages {
+		suites[pkg] = func(t *testing.T, tree string) []string { return runReleasedGoTests(t, filepath.Join(tree, pkg)) }
+	}
+	for suite := range expectedDifferences {
+		if suites[suite] == nil {
+			t.Errorf("expectedDifferences has the unknown suite %q", suite)
+		}
+	}
+	for _, suite := range slices.Sorted(maps.Keys(suites)) {
+		t.Run(suite, func(t *testing.T) {
+			failed := suites[suite](t, tree)
+			for _, name := range failed {
+				if expectedDifferences[suite][name] == "" {
+					t.Errorf("%q fails: fix the client, or add the reason to expectedDifferences", name)
+				}
+			}
+			for name := range expectedDifferences[suite] {
+				if !slices.Contains(failed, name) {
+					t.Errorf("%q does not fail: remove it from expectedDifferences", name)
+				}
+			}
+		})
+	}
+}
+
+// treeWithReleasedTests returns a copy of the repository with the last release's client tests and their data.
+func treeWithReleasedTests(t *testing.T) string {
+	t.Helper()
+	source := release.Source(t, release.Last)
+	tree := t.TempDir()
+	const copyTree = `git ls-files -co --exclude-standard | tar -c --ignore-failed-read -T - | tar -C "$0" -x
+		cp -R "$1/dist" "$0/$2"
+		ln -s "$1/node_modules" "$0/$2"`
+	runNodeTool(t, repo(t), "bash", "-eo", "pipefail", "-c", copyTree, tree, nodeClient(t), nodeClientDir)
+
+	patterns := []string{"transport/clients/*.json", nodeClientDir + "/test", pythonClientDir + "/tests"}
+	for _, pkg := range goClientPackages {
+		patterns = append(patterns, pkg+"/*_test.go", pkg+"/testdata*")
+	}
+	const replaceTests = `shopt -s nullglob
+		rm -rf $1
+		(cd "$0" && tar -c $1) | tar -x`
+	runNodeTool(t, tree, "bash", "-eo", "pipefail", "-c", replaceTests, source, strings.Join(patterns, " "))
+	return tree
+}
+
+// failedTests runs a test command. The patterns match the lines that report a test, and failure captures its name.
+func failedTests(t *testing.T, cmd *exec.Cmd, success, failure string) (names []string) {
+	t.Helper()
+	out, err := cmd.CombinedOutput()
+	for _, match := range regexp.MustCompile("(?m)"+failure).FindAllSubmatch(out, -1) {
+		names = append(names, string(match[1]))
+	}
+	passed := len(regexp.MustCompile("(?m)"+success).FindAll(out, -1))
+	if passed == 0 || (err != nil && len(names) == 0) || strings.Contains(string(out), "\npanic: ") {
+		t.Fatalf("%q has not run all its tests: %v\n%s", cmd.Args, err, out)
+	}
+	t.Logf("%d tests passed, and %d failed", passed, len(names))
+	t.Cleanup(func() {
+		if t.Failed() && err != nil {
+			t.Logf("%q:\n%s", cmd.Args, out)
+		}
+	})
+	return names
+}
+
+// runReleasedGoTests counts a file that does not compile as one failure, and runs the others.
+func runReleasedGoTests(t *testing.T, dir string) (failed []string) {
+	binary := filepath.Join(t.TempDir(), "released.test")
+	compileError := regexp.MustCompile(`(\w+_test\.go):\d+:\d+: `)
+	for {
+		out, err := nodeTool(t, dir, "go", "test", "-c", "-trimpath", "-vet=off", "-o", binary).CombinedOutput()
+		if err == nil {
+			break
+		}
+		t.Logf("%s", out)
+		match := compileError.FindStringSubmatch(string(out))
+		if match == nil {
+			t.Fatal(err)
+		}
+		failed = append(failed, match[1])
+		if err := os.Remove(filepath.Join(dir, match[1])); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cmd := nodeTool(t, dir, binary, "-test.v", "-test.timeout=10m")
+	return append(failed, failedTests(t, cmd, `^--- PASS: `, `^ *--- FAIL: (\S+)`)...)
+}
+
+func runReleasedNodeTests(t *testing.T, tree string) []string {
+	dir := filepath.Join(tree, nodeClientDir)
+	run := func(files string, env ...string) []string {
+		const script = `PAUSES=$(cat ../pauses.json) exec node --test --test-reporter=tap --test-timeout=60000 $0`
+		cmd := nodeTool(t, dir, "bash", "-ec", script, files)
+		cmd.Env = append(cmd.Env, env...)
+		return failedTests(t, cmd, `^ *ok \d+ - `, `^ *not ok \d+ - (.*)`)
+	}
+	failed := run("test/*.test.js")
+	files, err := fs.Glob(os.DirFS(dir), "test/daemon/*.test.js")
+	if err != nil || len(files) == 0 {
+		t.Fatalf("found no tests that use a daemon: %v", err)
+	}
+	for _, name := range files {
+		failed = append(failed, run(name, startNodeTestDaemon(t, dir))...)
+	}
+	return failed
+}
+
+func runReleasedNestTests(t *testing.T, tree string) []string {
+	client := filepath.Join(tree, nodeClientDir)
+	project := installNodeProjectFrom(t, filepath.Join(client, "test/nest"))
+	cmd := nodeTool(t, project, "npm", "test", "--", "--verbose", "--no-colors")
+	cmd.Env = append(cmd.Env, startNodeTestDaemon(t, client))
+	return failedTests(t, cmd, `^ *✓ `, `^ *✕ (.*?)(?: \(\d+ ms\))?$`)
+}
+
+func runReleasedPythonTests(t *testing.T, tree string) []string {
+	cmd := pythonTool(t, "-m", "pytest", "-v", "--color=no", "-p", "no:cacheprovider")
+	cmd.Dir = filepath.Join(tree, pythonClientDir)
+	return failedTests(t, cmd, `^tests/.* PASSED`, `^tests/\w+\.py::(.*) (?:FAILED|ERROR)`)
+}
