@@ -37,6 +37,7 @@ jobs:
           - stages: fuzz
           - stages: random
           - stages: repeat
+          - stages: quotas
           - stages: kubernetes
           - stages: endurance
           - stages: interop

@@ -93,6 +93,11 @@ stage_repeat() {
 	race -count=2 -shuffle="$seed" -timeout 60m -- $(directories ./node/... ./transport/... ./ring/... | except $sequential)
 }
 
+stage_quotas() {
+	step "real processes under CPU quotas, beside the same service on Redis"
+	tests -count=1 -timeout 30m -v ./test/cpuquota -quotas | grep -v '^=== '
+}
+
 stage_kubernetes() {
 	export DROSSEL_TEST_MODE=full
 	step "the chart and the guides on a real Kubernetes"

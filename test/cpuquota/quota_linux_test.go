@@ -1,0 +1,146 @@
+package cpuquota
+
+import (
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/drossel-dev/drossel/ring"
+)
+
+const probeInterval = 150 * time.Millisecond
+
+func (f *fleet) wantAtMost(percent int, r result) {
+	f.t.Helper()
+	if 100*r.refused > percent*len(r.latencies) {
+		f.t.Errorf("want at most %d %% refused", percent)
+	}
+}
+
+func (f *fleet) wantNoTakeover() {
+	f.t.Helper()
+	for _, p := range f.endpoints() {
+		if taken := f.report(p).Minted; taken > 0 {
+			f.t.Errorf("%s has taken over %d partitions", p.ip, taken)
+		}
+	}
+}
+
+func TestSaturated(t *testing.T) {
+	for _, c := range []struct {
+		name    string
+		setup   setup
+		percent int
+	}{
+		{"three", setup{size: 3, millicores: 500}, 2},
+		{"three on Redis", setup{size: 3, millicores: 500, onRedis: true}, 2},
+		{"one", setup{size: 1, millicores: 500}, 0},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			f := newFleet(t, c.setup)
+			stop := f.saturate(f.pods...)
+			f.wantAtMost(c.percent, f.probe(probeInterval, lasting(10*time.Second)))
+			stop()
+			if f.onRedis {
+				return
+			}
+			f.wantNoTakeover()
+			if !f.report(f.pods[0]).ShortOfCPU {
+				t.Error("the instance does not report that it is short of CPU")
+			}
+		})
+	}
+}
+
+func TestOneSlowMember(t *testing.T) {
+	f := newFleet(t, setup{size: 3, millicores: 500})
+	slow := f.pods[0]
+	f.withdraw(slow)
+	before := f.report(slow)
+	stop := f.saturate(slow)
+	f.wantAtMost(2, f.probe(probeInterval, lasting(25*time.Second)))
+	stop()
+	if r := f.report(slow); r.Open > 0 || r.Received > before.Received {
+		t.Errorf("the slow member owns %d partitions, and got %d back", r.Open, r.Received-before.Received)
+	}
+}
+
+func TestNewInstanceServes(t *testing.T) {
+	f := newFleet(t, setup{size: 3, millicores: 500})
+	stop := f.saturate(f.pods...)
+	f.wantAtMost(2, f.probe(probeInterval, func() {
+		<-time.After(3 * time.Second)
+		began := time.Now()
+		added := f.start()
+		added.group.limit(f.millicores)
+		f.await("the new instance", func() bool { return f.serveIfReady(added) })
+		t.Logf("ready after %v", time.Since(began).Round(time.Millisecond))
+		f.await("its partitions", func() bool { return f.report(added).Open > 0 })
+	}))
+	stop()
+	f.wantNoTakeover()
+}
+
+func TestBriefOutage(t *testing.T) {
+	const outage, recovery = 1500 * time.Millisecond, 10 * time.Second
+	f := newFleet(t, setup{size: 16, millicores: 100})
+	r := f.probe(probeInterval, func() {
+		f.run("nft", "table ip cut { chain in { type filter hook input priority 0; th dport 7946-7947 drop; }; }")
+		<-time.After(outage)
+		f.run("nft", "delete table ip cut")
+		<-time.After(recovery)
+	})
+	if r.refused == 0 {
+		t.Error("the network was not cut")
+	}
+	f.wantAtMost(0, f.probe(probeInterval, lasting(3*time.Second)))
+}
+
+// TestRollout follows the default strategy of a Deployment: a quarter more, and a quarter unavailable.
+func TestRollout(t *testing.T) {
+	const size, quarter, preStop = 12, 3, 5 * time.Second
+	f := newFleet(t, setup{size: size, millicores: 750, shared: true})
+	old := f.endpoints()
+	var starting []*pod
+	began := time.Now()
+	step := func() (done bool) {
+		starting = slices.DeleteFunc(starting, f.serveIfReady)
+		for len(f.pods) < 2*size && len(f.endpoints())+len(starting) < size+quarter {
+			starting = append(starting, f.start())
+		}
+		for len(old) > 0 && len(f.endpoints()) > size-quarter {
+			p := old[0]
+			old = old[1:]
+			f.withdraw(p)
+			time.AfterFunc(preStop, func() { p.Process.Signal(syscall.SIGTERM) })
+		}
+		isRunning := func(p *pod) bool { return !p.ended.Load() }
+		return len(starting) == 0 && !slices.ContainsFunc(f.pods[:size], isRunning)
+	}
+	f.wantAtMost(2, f.probe(3*probeInterval, func() { f.await("the rollout", step) }))
+	t.Logf("it took %v", time.Since(began).Round(time.Second))
+}
+
+// TestCrash measures how long the keys of a killed instance have no owner.
+func TestCrash(t *testing.T) {
+	for _, load := range []string{"idle", "saturated"} {
+		t.Run(load, func(t *testing.T) {
+			f := newFleet(t, setup{size: 3, millicores: 500})
+			interval := 10 * time.Millisecond
+			if load == "saturated" {
+				interval = probeInterval
+				defer f.saturate(f.pods...)()
+			}
+			<-time.After(5 * time.Second)
+			f.withdraw(f.pods[0])
+			f.pods[0].Process.Kill()
+			f.probe(interval, func() {
+				f.await("the takeover", func() bool {
+					return f.report(f.pods[1]).Open+f.report(f.pods[2]).Open == ring.DefaultPartitions
+				})
+			})
+			f.wantAtMost(2, f.probe(interval, lasting(2*time.Second)))
+		})
+	}
+}
