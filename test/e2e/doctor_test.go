@@ -14,6 +14,7 @@ import (
 
 	"github.com/drossel-dev/drossel/test/authority"
 	"github.com/drossel-dev/drossel/test/machine"
+	"github.com/drossel-dev/drossel/test/release"
 )
 
 // diagnosed waits until the doctor says all of this at a node: a cluster takes moments to settle.
@@ -148,7 +149,11 @@ func TestDoctorServe(t *testing.T) {
 }
 
 // examinedBeside is for n1 and n3 of a released version, and n2 of this one.
-func examinedBeside(t *testing.T, nodes []*daemon) {
-	diagnosed(t, nodes[1], 1, "note: versions", "not finalized", "note: limits, at n1 and n3", "release 0.5")
+func examinedBeside(t *testing.T, from origin, nodes []*daemon) {
+	want := []string{"note: versions", "not finalized"}
+	if !from.since(release.Sixth) {
+		want = append(want, "note: limits, at n1 and n3", "release 0.5")
+	}
+	diagnosed(t, nodes[1], 1, want...)
 	doctorServe(t, "--join", nodes[0].gossip, "--label", path.Dir(t.Name())).wants(t, 0)
 }

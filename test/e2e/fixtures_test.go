@@ -46,13 +46,14 @@ const (
 	fixtureLabel      = "fixture"
 	fixturePartitions = 31
 	fixtureKeys       = 10
+	fixturePayments   = 150 // more than a key remembers before cluster version 3
 	fixtureAPIKey     = "sk-live-0123456789abcdef0123456789"
 )
 
 // fixtureSignals are the ways in which the node of a fixture has stopped.
 var fixtureSignals = []string{"SIGTERM", "SIGKILL"}
 
-// fixtureModels are spellings of one model. Release 0.4 has a bucket for each.
+// fixtureModels are spellings of one model. Before cluster version 3, each has a bucket.
 var fixtureModels = []string{"llama3", "Llama3", "models/llama3", "llama3:latest"}
 
 func modelRequest(model string) policy.Request {
@@ -60,6 +61,10 @@ func modelRequest(model string) policy.Request {
 }
 
 func (o origin) hasCredits() bool { return o.version >= 2 }
+
+func (o origin) mergesModels() bool { return o.version >= 3 }
+
+func (o origin) hasManyPayments() bool { return o.version >= 3 }
 
 func (o origin) archive() string { return filepath.Join("testdata", "releases", o.String()+".zip") }
 
@@ -82,6 +87,9 @@ func TestFixturesOfReleases(t *testing.T) {
 	for _, from := range olderOrigins {
 		for _, signal := range fixtureSignals {
 			t.Run(from.String()+" "+signal, func(t *testing.T) {
+				if from.isUnfinalized() && signal == "SIGTERM" { // the finalized fixture covers a graceful stop
+					machine.Exhaustive(t)
+				}
 				t.Parallel()
 				f := readFixture(t, from, signal)
 				run(t, "state", "verify", f.data(t)).
@@ -106,6 +114,13 @@ func TestOlderReleasesHaveFixtures(t *testing.T) {
 		if !slices.ContainsFunc(olderOrigins, func(o origin) bool { return o.commit == commit }) {
 			t.Errorf("release %s has no fixture: see testdata/releases/README.md", release.Name(commit))
 		}
+	}
+}
+
+// Without an origin of the last release, test/run --full would skip all tests of mixed clusters.
+func TestLastReleaseIsAnOrigin(t *testing.T) {
+	if last := origins[len(origins)-1]; last.commit != release.Last {
+		t.Errorf("origins ends with %s, want release %s", last, release.Name(release.Last))
 	}
 }
 
@@ -183,7 +198,11 @@ func (f *fixture) verifyUsage(t *testing.T, data string, audit []string) {
 		if f.from.hasCredits() {
 			wantLeft(policy.Request{Policy: "prepaid", Key: "ann"}, 1000+200-70)
 		}
-		if f.from.since(release.Fourth) {
+		if f.from.mergesModels() {
+			for i, model := range fixtureModels {
+				wantLeft(modelRequest(model), int64(100-10*len(fixtureModels)-i))
+			}
+		} else if f.from.since(release.Fourth) {
 			for _, model := range fixtureModels {
 				wantLeft(modelRequest(model), 90)
 			}
@@ -230,11 +249,18 @@ func (f *fixture) verifyDaemon(t *testing.T, data string, operatorData bool) {
 			t.Errorf("own-%d has a limit of %d, want %d", i, a.Limit, 100+i)
 		}
 	}
-	n.run(t, "upgrade", "status").wants(t, 0, "cluster version 2 of 5: not finalized")
+	version := fmt.Sprint("version ", f.from.continuesAt())
+	n.run(t, "upgrade", "status").wants(t, 0, "cluster "+version+" of 5: not finalized")
 	if f.from.hasCredits() { // the payment is remembered, so repeating it adds nothing
 		n.run(t, "credit", "add", "prepaid", "ann", "1000", "--id", "pay-1").wants(t, 0)
 		if a := client.check(t, n.daemon, object{"policy": "prepaid", "key": "ann"}); a.Remaining != 1000+200-70-1 {
 			t.Errorf("after a repeated payment: %+v", a)
+		}
+	}
+	if f.from.hasManyPayments() {
+		n.run(t, "credit", "add", "prepaid", "bob", "1", "--id", "small-0").wants(t, 0)
+		if a := client.check(t, n.daemon, object{"policy": "prepaid", "key": "bob"}); a.Remaining != fixturePayments-1 {
+			t.Errorf("after repeating the first of %d payments: %+v", fixturePayments, a)
 		}
 	}
 	if operatorData {
@@ -258,5 +284,5 @@ func (f *fixture) verifyDaemon(t *testing.T, data string, operatorData bool) {
 			t.Errorf("%q were moved aside", aside)
 		}
 	}
-	command{program: released(t, release.Last)}.run(t, "state", "verify", data).wants(t, 0, "cluster   version 2")
+	command{program: released(t, release.Last)}.run(t, "state", "verify", data).wants(t, 0, "cluster   "+version)
 }

@@ -93,9 +93,13 @@ func writeFixture(t *testing.T, from origin, signal, dir string) {
 	}
 	n.run(t, "check", "jobs", "nightly", "--limit", "100/d", "--cost", "7").wants(t, 0)
 	if from.since(release.Fourth) {
-		for _, model := range fixtureModels {
+		for i, model := range fixtureModels {
+			want := int64(90)
+			if from.mergesModels() {
+				want -= 10 * int64(i)
+			}
 			in := object{"policy": "models", "attributes": modelRequest(model).Attributes, "cost": 10}
-			if a := client.check(t, n.daemon, in); a.Remaining != 90 {
+			if a := client.check(t, n.daemon, in); a.Remaining != want {
 				t.Fatalf("%s: %+v", model, a)
 			}
 		}
@@ -104,6 +108,11 @@ func writeFixture(t *testing.T, from origin, signal, dir string) {
 		n.run(t, "credit", "add", "prepaid", "ann", "1000", "--id", "pay-1").wants(t, 0)
 		n.run(t, "check", "prepaid", "ann", "--cost", "70").wants(t, 0)
 		n.run(t, "credit", "add", "prepaid", "ann", "200", "--id", "pay-2").wants(t, 0)
+	}
+	if from.hasManyPayments() {
+		for i := range fixturePayments {
+			n.run(t, "credit", "add", "prepaid", "bob", "1", "--id", fmt.Sprint("small-", i)).wants(t, 0)
+		}
 	}
 
 	if from.since(release.Second) {

@@ -265,7 +265,7 @@ func (g gateway) run(t *testing.T, name, node, service string, oldnew ...string)
 		t.Fatal(err)
 	}
 	oldnew = append(oldnew, "127.0.0.1:7080", node, "127.0.0.1:9000", service, "127.0.0.1:8080", at, "127.0.0.1:7079", freeAddress(t),
-		"abns@drossel", "abns@drossel-"+at, // the last release's socket, whose name must be unique on a machine
+		"abns@drossel", "abns@drossel-"+at, // the socket of release 0.5, whose name must be unique on a machine
 		"http://:8080", "http://:"+port, "bind 127.0.0.1\n", "bind "+host+"\n",
 		// By default nginx writes where only root may.
 		"events {}\n\nhttp {\n", "events {}\nhttp { access_log off; client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path fastcgi; "+

@@ -51,12 +51,14 @@ var (
 	unfinalizedThird  = origin{release.Third, 0}
 	unfinalizedFourth = origin{release.Fourth, 1}
 	unfinalizedFifth  = origin{release.Fifth, 2}
+	unfinalizedSixth  = origin{release.Sixth, 2}
 
 	// olderOrigins have fixtures. Their programs run only in test/run --all.
 	olderOrigins = []origin{
 		{release.First, 0}, {release.Second, 0}, unfinalizedThird, {release.Third, 1}, unfinalizedFourth, {release.Fourth, 2},
+		unfinalizedFifth, {release.Fifth, 3},
 	}
-	origins = append(slices.Clone(olderOrigins), unfinalizedFifth, origin{release.Fifth, 3})
+	origins = append(slices.Clone(olderOrigins), unfinalizedSixth, origin{release.Sixth, 4})
 )
 
 // withEachPeerRelease runs a parallel subtest for each finalized release whose cluster this version can join.
@@ -77,7 +79,7 @@ func (o origin) continuesAt() int { return max(o.version, 2) }
 func (o origin) String() string { return fmt.Sprintf("%s-v%d", release.Name(o.commit), o.version) }
 
 func (o origin) isUnfinalized() bool {
-	return o == unfinalizedThird || o == unfinalizedFourth || o == unfinalizedFifth
+	return o == unfinalizedThird || o == unfinalizedFourth || o == unfinalizedFifth || o == unfinalizedSixth
 }
 
 // since reports whether the origin is the given release, or a later one.
@@ -150,7 +152,7 @@ func testClusterWithReleases(t *testing.T, from origin) {
 				wants(t, 0, fmt.Sprintf("revision %d (", i+1), "n1", "n2", "n3", "up to date")
 		}
 	})
-	t.Run("doctor", func(t *testing.T) { examinedBeside(t, nodes) })
+	t.Run("doctor", func(t *testing.T) { examinedBeside(t, from, nodes) })
 	t.Run("one key", func(t *testing.T) {
 		c := newTally()
 		each("key-", func(key string, node int) {

@@ -45,7 +45,7 @@ func TestPackagesOfReleases(t *testing.T) {
 			c := newClientClusterFor(t, source, 3)
 			for _, client := range []string{"released", "current"} {
 				t.Run(client, func(t *testing.T) {
-					c.keepsDeniedCharges = client == "released"
+					c.keepsDeniedCharges = client == "released" && !slices.Contains(release.Since(release.Sixth), commit)
 					c.runMiddlewareCases(t, drivers[client+" Node.js"], "express")
 					c.runMiddlewareCases(t, drivers[client+" Python"], "flask")
 				})

@@ -3,6 +3,8 @@ package kubernetes
 import (
 	"fmt"
 	"strings"
+
+	"github.com/drossel-dev/drossel/test/release"
 )
 
 const (
@@ -108,7 +110,7 @@ func testOneReplica(n *namespace) {
 }
 
 func testPreviousChart(n *namespace) {
-	n.sh(`mkdir old; git -C "$ROOT" archive f577c682 cmd/release/chart node/metrics | tar -xC old`)
+	n.sh(`mkdir old; git -C "$ROOT" archive ` + release.Last + ` cmd/release/chart node/metrics | tar -xC old`)
 	n.sh("helm install drossel old/cmd/release/chart" + small + quota("quota", 10))
 	n.awaitReady(3)
 	n.wantAdmitted("ann", 10)
