@@ -24,6 +24,7 @@ var releases = []struct {
 	{"0.3", "4d5d42a24a9a25053c093c46f6ea25d949a3078d", 12},
 	{"0.4", "80c86c54046c477dff84de1d61f49c4ee5719123", 13},
 	{"0.5", "f577c682059b291f80b7ef6990dacfd9fddc601f", 14},
+	{"0.6", "33727ffad1ac2c2e799982b8a59f10eaeaa20cad", 14},
 }
 
 var (
@@ -61,6 +62,9 @@ func levelFor(version string) (level int, err error) {
 
 // levelOfRelease returns the level of the release that text names, or whose commit hash appears in it.
 func levelOfRelease(text string) (level int, known bool) {
+	if text == currentRelease {
+		return policy.LanguageLevel(), true
+	}
 	hashes := commit.FindAllString(text, -1)
 	for _, r := range releases {
 		abbreviates := func(hash string) bool { return strings.HasPrefix(r.commit, hash) }

@@ -63,6 +63,10 @@ func TestLanguageOfReleases(t *testing.T) {
 					wants(t, 1, "runs an older version that does not support api_keys")
 			} else {
 				r.wants(t, 0, "new.yaml: works with")
+				// The release finds the level in this version's line. It refuses levels above its own.
+				line := strings.TrimRight(run(t, "version").stdout, "0123456789\n") + "2"
+				old.run(t, "policy", "validate", "--for", line, file(t, "new.yaml", keysOf(1))).
+					wants(t, 1, "new.yaml:3:1: api_keys")
 			}
 		})
 	}

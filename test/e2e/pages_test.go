@@ -114,7 +114,7 @@ func checkout(t *testing.T) string {
 
 // says are parts of commands, and what is printed by them.
 var says = map[string][]string{
-	"drossel --version":         {"drossel (devel) go1.", ", frames "},
+	"drossel --version":         {"drossel 0.", " (devel) go1.", ", frames "},
 	"drossel demo":              {"Over-admitted:  0"},
 	"check api ann --cost 2 ||": {`"allowed":true`, "denied: all nodes count together"},
 	"drossel usage chat acme":   {`"completion_tokens":30`, "output_tokens  30 "},
