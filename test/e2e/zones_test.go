@@ -45,7 +45,7 @@ func (z *zonedCluster) start(c command, name string, args ...string) {
 		args = append(args, "--join", others[0].gossip)
 	}
 	if before := z.nodes[name]; before != nil { // it may be another node's seed
-		args = append(args, "--gossip", before.gossip)
+		args = append(args, "--gossip", before.gossip, "--peer", "127.0.0.1:0") // the next port may be taken
 	}
 	z.nodes[name] = c.start(z.t, slices.Concat(z.args, args, []string{"--name", name})...)
 }
