@@ -40,3 +40,20 @@ func (h *host) reportLoad() {
 		h.m.Pacer().Lagged(h.time(), lag)
 	}
 }
+
+// writeRecord keeps Roster.Extended up to date, on a slow disk.
+func (h *host) writeRecord() {
+	if !h.m.record.hasDisk || h.recording {
+		return
+	}
+	needed := h.m.Pacer().NeedsRecord(h.time())
+	if needed != h.recorded {
+		h.recording = true
+		h.after(h.w.between(ms, 300*ms), func() {
+			h.recorded = needed
+			h.recording = false
+		})
+	} else if needed {
+		h.m.Pacer().Recorded()
+	}
+}

@@ -170,7 +170,7 @@ func (g *grantedLeases) review(now bucket.Instant, m *Machine) {
 	case m.list.added[m.self.ID] == m.self.Incarnation: // any earlier process voted two list changes ago
 		g.inheritedUntil = now - 1
 	case m.pacing.extensions == pace.Forbidden:
-	case now-m.startedAt > withDrift(m.fence()+pace.MaxSlack):
+	case now-m.startedAt > withDrift(m.fence()+m.record.longestForgotten()):
 	case slices.ContainsFunc(m.list.members, isUnheard):
 		return
 	}

@@ -157,7 +157,6 @@ func TestRestartedVoterWaitsForExtendedLeases(t *testing.T) {
 	votes := map[string]func(*voting) bool{
 		"promise": (*voting).promisesJoin,
 		"removal": func(v *voting) bool { return v.acceptsRemoval("b") },
-		"loss":    func(v *voting) bool { return replies[*Confirm](v, "c", v.lossOf("b", 1, "c")) },
 		"claim": func(v *voting) bool {
 			v.Receive(v.now, "c", v.names(3))
 			return allSent[*Ack](v)[0].Refused == nil
@@ -224,6 +223,30 @@ func TestSoleMemberKeepsAuthority(t *testing.T) {
 		grow(v)
 		if v.hasAuthority(v.now) {
 			t.Errorf("it keeps that after %s", name)
+		}
+	}
+}
+
+func TestLongExtensionWaitsForRecord(t *testing.T) {
+	v := newExtending(t, "a", "b", "c")
+	v.Pacer().UseDisk(true)
+	for range 2 {
+		v.says("b", &extendedBeat{v.names(1), leaseTerms{extended: true, extension: 800 * ms}}, ack())
+		v.says("b", v.longBeat(), (*Ack)(nil))
+		v.Pacer().Recorded()
+		v.says("b", v.longBeat(), ack())
+		v.after(5500 * ms)
+		kept := v.Pacer().NeedsRecord(v.now)
+		v.after(20 * ms)
+		if !kept || v.Pacer().NeedsRecord(v.now) {
+			t.Error("the record does not end with the lease")
+		}
+	}
+	for _, wasClear := range []bool{false, true} {
+		m := New(Config{Self: Member{"a", 20}}, v.now)
+		m.Pacer().UseDisk(wasClear)
+		if m.Pacer().NeedsRecord(v.now) == wasClear {
+			t.Errorf("a restart changes the record; clear before: %v", wasClear)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 // A guest gets no heartbeats, and copies its routes from an informant. They are only hints, because
 // each owner enforces its own authority.
 
-// routesTTL is how long a guest assumes a quorum after an informant has reported one.
+// routesTTL is how long a guest assumes a quorum after an informant has reported one, at the usual pace.
 const routesTTL = 2 * time.Second
 
 // informed is what the informants have reported since this node was last a member.
@@ -28,7 +28,8 @@ type informed struct {
 func (m *Machine) follows() bool { return m.informed.active && !m.joined }
 
 func (m *Machine) followsQuorum(now bucket.Instant) bool {
-	return m.follows() && now < m.informed.quorumUntil
+	in := &m.informed
+	return m.follows() && in.quorumUntil != 0 && now < in.quorumUntil+bucket.Instant(max(in.patience, m.pacing.slack))
 }
 
 func (m machineSeat) FollowsQuorum(now bucket.Instant) bool { return m.followsQuorum(now) }
@@ -99,7 +100,7 @@ func (m machineSeat) Follow(now bucket.Instant, since seat.Cursor, r seat.Routes
 	}
 	if r.Quorum {
 		in.patience = min(r.Patience, pace.MaxSlack)
-		in.quorumUntil = now + bucket.Instant(routesTTL+max(in.patience, m.pacing.slack))
+		in.quorumUntil = now + bucket.Instant(routesTTL)
 	}
 	m.step(now)
 	return true

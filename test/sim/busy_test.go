@@ -249,3 +249,37 @@ func TestBusyNodeDoesNotSlowOthers(t *testing.T) {
 		f.settle()
 	})
 }
+
+// TestBusyNodesRememberLeases: two of three nodes restart. They wait for the third only if it may have a long lease.
+func TestBusyNodesRememberLeases(t *testing.T) {
+	for _, lag := range []time.Duration{0, 1500 * ms} {
+		synctest.Test(t, func(t *testing.T) {
+			disks := map[string]*groupDisk{"n1": {}, "n2": {}, "n3": {}}
+			stores := map[string]*disk{"n1": {}, "n2": {}, "n3": {}}
+			f := newBusyFleet(t, 3, 0, func(cfg *node.Config) {
+				cfg.Groups = disks[cfg.Name]
+				cfg.Store = stores[cfg.Name]
+			})
+			f.setLag(lag)
+			if refused, _ := f.probe(5*time.Second, f.living()...); refused > 0 {
+				t.Errorf("lag %v: %d of 250 requests were refused", lag, refused)
+			}
+			f.cut("n3")
+			f.crash("n1")
+			f.crash("n2")
+			began := time.Now()
+			var first sync.WaitGroup
+			first.Go(func() { f.start("n1") })
+			synctest.Wait()
+			f.start("n2")
+			first.Wait()
+			for f.get("n1").Stats().Ownership.Open == 0 && time.Since(began) < time.Minute {
+				time.Sleep(100 * ms)
+			}
+			took := time.Since(began)
+			if left := f.get("n3").Stats().Ownership.Authority; left > 0 || (took > 16*time.Second) != (lag > 0) {
+				t.Errorf("lag %v: they decide after %v, and n3 for another %v", lag, took, left)
+			}
+		})
+	}
+}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/drossel-dev/drossel/node"
@@ -97,4 +99,20 @@ func (s cpuStream) Recv() ([]byte, error) {
 	}
 	time.Sleep(s.cpu.queue(s.cpu.cost))
 	return frame, nil
+}
+
+func TestSimulatedWorkQueuesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var c cpu
+		c.lag.Store(int64(10 * ms))
+		c.queue(3 * ms)
+		c.queue(4 * ms)
+		for _, want := range []time.Duration{17 * ms, 10 * ms} {
+			began := time.Now()
+			c.Gosched()
+			if waited := time.Since(began); waited != want {
+				t.Errorf("waited %v, want %v", waited, want)
+			}
+		}
+	})
 }

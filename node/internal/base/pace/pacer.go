@@ -18,6 +18,14 @@ type Pacer interface {
 	TakeoverDelay() time.Duration
 	// IsShort reports whether this node has recently been short of CPU.
 	IsShort(now bucket.Instant) bool
+
+	// UseDisk makes long extensions wait for a record on disk. wasClear tells whether the previous process
+	// has left a roster without that record.
+	UseDisk(wasClear bool)
+	// NeedsRecord reports whether the roster must have the record.
+	NeedsRecord(now bucket.Instant) bool
+	// Recorded reports that the disk has it, and that no other roster is being written.
+	Recorded()
 }
 
 // Extensions tells whether a cluster extends authority leases.
@@ -26,5 +34,5 @@ type Extensions uint8
 const (
 	Forbidden Extensions = iota // this node has never granted one, also before a restart
 	Unknown                     // it may not grant one now, but an earlier process may have
-	Allowed
+	Allowed                     // the cluster has version 5
 )
