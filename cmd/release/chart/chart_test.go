@@ -92,7 +92,7 @@ func whole(t *testing.T, r *release) {
 			break
 		}
 	}
-	service, hasNamespace := strings.CutSuffix(seeds, ".limits.svc:7946")
+	service, hasNamespace := strings.CutSuffix(seeds, ".$(POD_NAMESPACE).svc:7946")
 	if !hasNamespace {
 		t.Errorf("seeds are %q, which a copy in another namespace has too", seeds)
 	}

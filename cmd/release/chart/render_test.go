@@ -151,6 +151,12 @@ var apiVersions = map[string]string{
 // texts returns what the templates make, by their names.
 func texts(t *testing.T, values string, have ...metav1.Object) (map[string]string, error) {
 	t.Helper()
+	return textsIn(t, "limits", values, have...)
+}
+
+// textsIn is like texts, for a release in the given namespace.
+func textsIn(t *testing.T, namespace, values string, have ...metav1.Object) (map[string]string, error) {
+	t.Helper()
 	ours, err := loader.Load(".")
 	if err != nil {
 		t.Fatal(err)
@@ -159,7 +165,7 @@ func texts(t *testing.T, values string, have ...metav1.Object) (map[string]strin
 	if err != nil {
 		t.Fatalf("%v:\n%s", err, values)
 	}
-	options := common.ReleaseOptions{Name: "drossel", Namespace: "limits", IsInstall: len(have) == 0, IsUpgrade: len(have) > 0}
+	options := common.ReleaseOptions{Name: "drossel", Namespace: namespace, IsInstall: len(have) == 0, IsUpgrade: len(have) > 0}
 	all, err := util.ToRenderValues(ours, given, options, nil)
 	if err != nil {
 		return nil, err

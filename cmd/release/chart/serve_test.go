@@ -26,9 +26,11 @@ func mounted(t *testing.T, r *release, folder, ip string) []string {
 	if r.ConfigMap != nil {
 		publish(t, filepath.Join(folder, "policies"), "1", r)
 	}
+	inPod := strings.NewReplacer("$(POD_NAME)", "drossel-0", "$(POD_NAMESPACE)", "limits", "$(POD_IP)", ip,
+		"/etc/drossel", folder, "/var/lib/drossel", folder+"/data")
 	var args []string
 	for _, arg := range r.pod().Spec.Containers[0].Args {
-		args = append(args, strings.NewReplacer("$(POD_NAME)", "drossel-0", "$(POD_IP)", ip, "/etc/drossel", folder, "/var/lib/drossel", folder+"/data").Replace(arg))
+		args = append(args, inPod.Replace(arg))
 	}
 	return args
 }
