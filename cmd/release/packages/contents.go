@@ -95,10 +95,17 @@ func (s *stage) contents(in Input) func() []*content {
 		s.err = err
 	}
 	const name = "policies.yaml"
-	add(files.TypeConfigNoReplace, "", own("drossel.yaml"), "/etc/drossel/drossel.yaml", 0o644)
-	add(files.TypeConfigNoReplace, "", s.file(name, policies.Policies(name)), "/etc/drossel/"+name, 0o644)
-	tests := starter.TestsOf(name)
-	add(files.TypeConfigNoReplace, "", s.file(tests, policies.Tests(name)), "/etc/drossel/"+tests, 0o644)
+	// dpkg prompts if both the administrator and a release have changed a conffile, and fails without
+	// a terminal. So the .deb has no conffiles: postinst copies the defaults, and postrm purges the copies.
+	add(files.TypeDir, "deb", "", "/etc/drossel", 0o755)
+	for _, path := range []string{
+		own("drossel.yaml"),
+		s.file(name, policies.Policies(name)),
+		s.file(starter.TestsOf(name), policies.Tests(name)),
+	} {
+		add(files.TypeFile, "deb", path, "/usr/share/drossel/defaults/"+filepath.Base(path), 0o644)
+		add(files.TypeConfigNoReplace, "rpm", path, "/etc/drossel/"+filepath.Base(path), 0o644)
+	}
 
 	add(files.TypeFile, "deb", own("copyright"), "/usr/share/doc/drossel/copyright", 0o644)
 	add(files.TypeRPMLicense, "rpm", own("LICENSE"), "/usr/share/licenses/drossel/LICENSE", 0o644)

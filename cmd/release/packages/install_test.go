@@ -83,7 +83,9 @@ func debianRoot(t *testing.T) (r root, dpkg func(args ...string) string) {
 	r.write(t, "var/lib/dpkg/status", status, 0o644)
 	return r, func(args ...string) string {
 		t.Helper()
-		return r.install(t, program, append([]string{"--root=" + string(r), "--log=" + r.path("dpkg.log")}, args...)...)
+		// Container images often configure dpkg to answer its own prompts.
+		options := []string{"--refuse-confold,confdef,confnew", "--root=" + string(r), "--log=" + r.path("dpkg.log")}
+		return r.install(t, program, append(options, args...)...)
 	}
 }
 
@@ -133,20 +135,25 @@ func TestDebian(t *testing.T) {
 	}
 }
 
-// TestFedora installs the .rpm, upgrades and removes it.
-func TestFedora(t *testing.T) {
+func fedoraRoot(t *testing.T) (r root, rpm func(args ...string) string) {
+	t.Helper()
 	program := machine.Program(t, "rpm")
-	r := newRoot(t)
+	r = newRoot(t)
 	r.must(t, os.MkdirAll(r.path("usr/lib/systemd/system-preset"), 0o755))
 	r.write(t, "usr/lib/systemd/system-preset/99-default-disable.preset", "disable *\n", 0o644) // as Fedora has it
 	options := []string{"--root", string(r), "--nodeps"}                                        // the root has programs, and no packages of them
 	if exec.CommandContext(t.Context(), program, "--force-debian", "--version").Run() == nil {
 		options = append(options, "--force-debian") // Debian's rpm wants to hear that it is meant
 	}
-	rpm := func(args ...string) string {
+	return r, func(args ...string) string {
 		t.Helper()
 		return r.install(t, program, append(options, args...)...)
 	}
+}
+
+// TestFedora installs the .rpm, upgrades and removes it.
+func TestFedora(t *testing.T) {
+	r, rpm := fedoraRoot(t)
 	calls := rpm("--install", older[1])
 	wants(t, calls, "--no-reload preset drossel.service", "daemon-reload")
 	if strings.Contains(calls, "start") || r.has(enabled) {

@@ -15,7 +15,6 @@ func TestRestoreRecipe(t *testing.T) {
 		t.Fatal(err)
 	}
 	r, dpkg := debianRoot(t)
-	r.program(t, "cp")
 	dpkg("--install", newer[0])
 	r.write(t, "etc/drossel/policies.yaml",
 		"{version: 1, policies: {api: {key: [user], limits: [{quota: 10/year}], usage: true}}}", 0o644)

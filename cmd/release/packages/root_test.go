@@ -41,7 +41,7 @@ func newRoot(t *testing.T, programs ...string) root {
 		r.must(t, os.Symlink("usr/"+name, r.path(name)))
 	}
 	r.write(t, "dev/null", "", 0o666)
-	for _, name := range append(programs, "sh", "env", "chgrp", "chmod", "mv", "rm", "systemctl", "systemd-sysusers") {
+	for _, name := range append(programs, "sh", "env", "chgrp", "chmod", "cp", "mv", "rm", "systemctl", "systemd-sysusers") {
 		r.program(t, name)
 	}
 	r.must(t, os.Rename(r.path("usr/bin/systemctl"), r.path("usr/bin/systemctl.real")))
