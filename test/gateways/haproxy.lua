@@ -2,6 +2,8 @@
 local timeout = 1000 -- ms: the proxy accepts a check in the first half of this time, and gives up on the nodes in the second
 -- The access token from drossel token new, required if the node listens beyond loopback.
 local token = os.getenv("DROSSEL_TOKEN") or ""
+-- Raise this only together with tune.http.maxhdr, whose default it is.
+local maxhdr = 101
 -- The node gets all of a request's headers but these.
 local omitted = {}
 for _, name in ipairs{"accept-encoding", "connection", "content-length", "cookie", "expect", "host", "keep-alive", "te", "trailer",
@@ -18,6 +20,7 @@ local function forwarded_for(lines, peer)
 end
 
 -- Returns a status if the headers cannot be sent to a node. The call would fail, and the request pass without a limit.
+-- Otherwise the second result reports whether they are so large that the call may fail, depending on tune.bufsize.
 local function refusal(headers)
 	local lines, bytes = 0, 0
 	for name, values in pairs(headers) do
@@ -27,7 +30,8 @@ local function refusal(headers)
 			bytes = bytes + #name + #value
 		end
 	end
-	if lines > 80 or bytes > 14000 then return 431 end -- within the defaults of tune.http.maxhdr and tune.bufsize
+	if lines > maxhdr - 6 then return 431 end -- this action and HAProxy's client add the rest
+	return nil, lines > 80 or bytes > 14000
 end
 
 local function warn_of_maxconn()
@@ -75,6 +79,11 @@ local function ask(txn, headers)
 	end
 end
 
+-- Reports whether a check may have failed because of its size. An outage of the nodes yields 503 or 504.
+local function may_be_oversized(res)
+	return not res or not res.status or res.status == 0 or res.status == 500 or res.status == 502
+end
+
 local function drossel(txn)
 	local client = txn.http:req_get_headers()
 	local host = (txn.f:req_fhdr("host") or ""):gsub(":%d*$", "") -- without a port, which clients could vary
@@ -88,10 +97,12 @@ local function drossel(txn)
 	for name, values in pairs(client) do -- for --auth-attribute
 		if not headers[name] and not omitted[name] then headers[name] = values end
 	end
-	local status = refusal(headers)
+	local status, is_large = refusal(headers)
 	if status then return txn:done(txn:reply{status = status}) end
 	headers["x-drossel-token"] = {token}
-	local res = ask(txn, headers)
+	local ok, res = pcall(ask, txn, headers)
+	if is_large and (not ok or may_be_oversized(res)) then return txn:done(txn:reply{status = 431}) end
+	if not ok then error(res, 0) end
 	if not res then return txn:done(txn:reply{status = 503}) end -- failing open would let clients lift all limits
 	for _, name in ipairs{"x-drossel-user", "x-drossel-tenant", "x-drossel-tier"} do
 		local values = res.headers and res.headers[name]

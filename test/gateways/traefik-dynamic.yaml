@@ -10,7 +10,7 @@ http:
     # removes the header, which clients could otherwise set.
     drossel-token: {headers: {customRequestHeaders: {X-Drossel-Token: ""}}}
     no-token: {headers: {customRequestHeaders: {X-Drossel-Token: ""}}} # the service need not know it
-    # A trusted load balancer passes these on from its clients. The service still gets the header Host.
+    # A trusted load balancer passes these on from its clients.
     no-forwarded: {headers: {customRequestHeaders: {X-Forwarded-Method: "", X-Forwarded-Uri: "", X-Forwarded-Host: ""}}}
     drossel:
       forwardAuth:
@@ -19,6 +19,8 @@ http:
         # The owner of the API key. Traefik first removes the client's headers that match, also those with
         # underscores, which some frameworks read as hyphens.
         authResponseHeadersRegex: (?i)^x[-_]drossel[-_](user|tenant|tier)$
+        # The node returns the host that Traefik has sent it, which replaces the one that no-forwarded has removed.
+        authResponseHeaders: [X-Forwarded-Host]
   routers:
     web:
       rule: PathPrefix(`/`)

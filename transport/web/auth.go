@@ -27,7 +27,8 @@ import (
 // then denied, with the delay in Retry-After.
 //
 // With ?identity=1, an admission has the headers X-Drossel-User, X-Drossel-Tenant and X-Drossel-Tier.
-// They are empty unless the limiter is a node, and has verified the request's API key.
+// They are empty unless the limiter is a node, and has verified the request's API key. It also
+// repeats the request's X-Forwarded-Host, for the gateway to pass on.
 type AuthConfig struct {
 	// Limiter decides the requests. Default: the handler's limiter.
 	Limiter Limiter
@@ -81,6 +82,18 @@ func setIdentity(h http.Header, owner *policy.APIKey) {
 	h.Set("X-Drossel-Tier", headertext.Name(owner.Tier))
 }
 
+// maxHostLength is the length of the longest DNS name with a final dot and a port.
+const maxHostLength = 253 + len(".:65535")
+
+// setHost repeats X-Forwarded-Host. Traefik must remove the client's header before a check, and can
+// restore it for the service only from the response. An overlong host is omitted: it could overflow
+// a gateway's buffer for the response.
+func setHost(h http.Header, host string) {
+	if host != "" && len(host) <= maxHostLength {
+		h.Set("X-Forwarded-Host", host)
+	}
+}
+
 // isAccessError reports whether err rejects the gateway itself, as opposed to the request that it
 // asks about.
 func isAccessError(err error) bool {
@@ -125,6 +138,7 @@ func (s *server) auth(cfg AuthConfig) http.HandlerFunc {
 		ctx := r.Context()
 		if query.Get("identity") == "1" {
 			ctx, responder.owner = policy.WithIdentity(ctx)
+			responder.host = r.Header.Get("X-Forwarded-Host")
 		}
 		d, err := cfg.Limiter.Check(ctx, req)
 		endWait(w, req.MaxWait)
@@ -176,11 +190,13 @@ func (s *server) auth(cfg AuthConfig) http.HandlerFunc {
 type authResponder struct {
 	deny403 bool
 	owner   *policy.APIKey // of the request's API key; nil unless the gateway asked for it
+	host    string         // sent with the owner
 }
 
 func (a *authResponder) allow(w http.ResponseWriter) {
 	if a.owner != nil {
 		setIdentity(w.Header(), a.owner)
+		setHost(w.Header(), a.host)
 	}
 	w.Header()["Cache-Control"] = []string{"no-store"}
 	w.WriteHeader(http.StatusOK)

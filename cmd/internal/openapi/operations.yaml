@@ -108,6 +108,7 @@ shared:
         X-Drossel-User: {description: With `identity=1`. Empty without a verified API key., schema: {type: string}}
         X-Drossel-Tenant: {description: With `identity=1`. Empty without a verified API key., schema: {type: string}}
         X-Drossel-Tier: {description: With `identity=1`. Empty without a verified API key., schema: {type: string}}
+        X-Forwarded-Host: {description: With `identity=1`. Repeats the header of the request., schema: {type: string}}
         X-Drossel-Refused:
           description: Why the gateway's own access token was rejected. No limit was applied.
           schema: {type: string}
