@@ -10,20 +10,21 @@ import (
 
 const (
 	cutBurst    = 50
+	cutAmple    = 1_000_000 // a burst that no key uses up
 	cutDeadline = 500 * time.Millisecond
 	cutNodes    = 5
 	cutOff      = 2 // of them
 )
 
 // cutPolicies have no refill worth speaking of, so what a bucket holds says all that was ever charged to it.
-// They are direct, because a node that is cut off may still spend an allowance instead of asking its fallback.
+// Only local is direct, because [cut.settled] reads its exact level through every node.
 var cutPolicies = fmt.Sprintf(`
 version: 1
 policies:
   local: {key: [user], consistency: direct, limits: [{rate: 1/d, burst: %d, on_unreachable: local}]}
-  deny:  {key: [user], consistency: direct, limits: [{rate: 1/d, burst: 1M, on_unreachable: deny}]}
-  allow: {key: [user], consistency: direct, limits: [{rate: 1/d, burst: 1M, on_unreachable: allow}]}
-`, cutBurst)
+  deny:  {key: [user], limits: [{rate: 1/d, burst: %[2]d, on_unreachable: deny}]}
+  allow: {key: [user], limits: [{rate: 1/d, burst: %[2]d, on_unreachable: allow}]}
+`, cutBurst, cutAmple)
 
 // cut is a cluster in two parts, each with callers of its own who use every policy.
 type cut struct {
@@ -101,7 +102,8 @@ func (x *cut) cut(t *testing.T) {
 func (x *cut) rules(t *testing.T) {
 	t.Helper()
 	for _, l := range x.loads[3:] {
-		var checks, wrong, allowed int
+		var checks, wrong, allowed, byFallback int
+		fromAllowances := make(map[string]int)
 		for _, s := range l.sofar() {
 			if s.begun.Before(x.fenced) || s.begun.Add(s.took).After(x.healing) {
 				continue
@@ -110,16 +112,26 @@ func (x *cut) rules(t *testing.T) {
 			if s.allowed {
 				allowed++
 			}
+			// A node may spend its allowance before it uses the fallback. Limits that fail closed have none.
+			if l.policy == "allow" && s.allowed && !s.degraded {
+				fromAllowances[s.key]++
+				if fromAllowances[s.key] <= allowanceBudget(cutAmple, cutNodes) {
+					continue
+				}
+			}
+			if s.degraded {
+				byFallback++
+			}
 			if !s.degraded || s.allowed && l.policy == "deny" || !s.allowed && l.policy == "allow" {
 				if wrong++; wrong <= 5 {
 					t.Errorf("a node is cut off, the rule is %s: %v", l.policy, s)
 				}
 			}
 		}
-		if checks == 0 {
-			t.Errorf("nothing was asked under the rule %s", l.policy)
+		if byFallback == 0 {
+			t.Errorf("the fallback %s decided no check", l.policy)
 		}
-		t.Logf("cut off, rule %s: %d checks, %d allowed, %d not by the rule", l.policy, checks, allowed, wrong)
+		t.Logf("cut off, rule %s: %d checks, %d allowed, %d by the fallback", l.policy, checks, allowed, byFallback)
 	}
 }
 

@@ -20,10 +20,10 @@ const (
 // lossDeadline is longer than it takes to find out that an owner is lost.
 const lossDeadline = time.Second
 
-// slowPolicy is direct, because the bound of [loss.within] counts only what the lost owner admitted itself. The usage that
-// other nodes report from their allowances is lost with it too.
-var slowPolicy = fmt.Sprintf(
-	"{version: 1, policies: {api: {key: [user], consistency: direct, limits: [{rate: 1/d, burst: %d}]}}}", slowBurst)
+var slowPolicy = fmt.Sprintf("{version: 1, policies: {api: {key: [user], limits: [{rate: 1/d, burst: %d}]}}}", slowBurst)
+
+// allowanceBudget returns the most tokens of a key that other nodes may have admitted and not yet reported.
+func allowanceBudget(burst, nodes int) int { return min(burst/16, 16*(nodes-1)) }
 
 // loss is a cluster of three under load, of which one is lost. The others are asked.
 type loss struct {
@@ -32,6 +32,7 @@ type loss struct {
 	load   *load
 	ofLost map[string]bool // the keys of the third
 	at     time.Time
+	gone   time.Time // when the signal had been sent
 	back   time.Time // when it went on; zero if it did not
 }
 
@@ -61,6 +62,9 @@ func (x *loss) takenOver(t *testing.T) (first, last time.Duration) {
 	waitFor(t, "all keys of the lost node to be decided by an owner", func() bool {
 		after := make(map[string]time.Duration)
 		for _, s := range x.load.sofar() {
+			if s.node == s.asked || s.node == x.nodes[2].name {
+				continue // only a forwarded check proves a new owner: a local answer may be from an allowance
+			}
 			if d := s.begun.Add(s.took).Sub(x.at); x.ofLost[s.key] && s.begun.After(x.at) && !s.degraded && s.err == nil {
 				if was, ok := after[s.key]; !ok || d < was {
 					after[s.key] = d
@@ -74,6 +78,15 @@ func (x *loss) takenOver(t *testing.T) (first, last time.Duration) {
 		return len(after) == len(x.ofLost)
 	})
 	return first, last
+}
+
+// chargedAtLost reports whether the lost node may have charged an admission before the loss: it decided
+// the check itself, or another node did from an allowance.
+func (x *loss) chargedAtLost(s sample) bool {
+	if s.node != x.nodes[2].name {
+		return x.ofLost[s.key] && s.begun.Before(x.gone)
+	}
+	return x.back.IsZero() || !s.begun.Add(s.took).After(x.back)
 }
 
 // within ends the load, uses up all keys, and holds what was admitted against what may be lost with an owner.
@@ -94,7 +107,7 @@ func (x *loss) within(t *testing.T, asked ...*daemon) {
 		case !s.allowed:
 		case s.degraded:
 			byRule[s.key]++
-		case s.node != x.nodes[2].name || !x.back.IsZero() && ended.After(x.back):
+		case !x.chargedAtLost(s):
 		case ended.After(x.at.Add(-lostWithin)):
 			recent[s.key]++
 			if ended.After(x.at.Add(-100 * time.Millisecond)) {
@@ -106,6 +119,12 @@ func (x *loss) within(t *testing.T, asked ...*daemon) {
 	got := admitted(samples)
 	for _, key := range x.keys {
 		least, most := slowBurst-twice[key], slowBurst+min(slowBurst, recent[key])+byRule[key]
+		if x.ofLost[key] {
+			budget := allowanceBudget(slowBurst, len(x.nodes))
+			least -= budget // a report whose reply is lost may count twice
+			most += budget  // earlier admissions that were reported within lostWithin
+			most += budget  // allowances that were spent after the loss
+		}
 		got[key] += rest[key]
 		if n := got[key]; n < least || n > most {
 			t.Errorf("key %s (of the lost node: %v): %d admitted, want %d to %d", key, x.ofLost[key], n, least, most)
@@ -120,12 +139,13 @@ func (x *loss) within(t *testing.T, asked ...*daemon) {
 }
 
 // TestOwnerIsKilled kills one of three nodes under load. Others take its keys over, and at most what it admitted since
-// its last snapshot is admitted twice.
+// its last snapshot is admitted twice, plus the allowances.
 func TestOwnerIsKilled(t *testing.T) {
 	t.Parallel()
 	x := newLoss(t)
 	x.at = time.Now()
 	x.nodes[2].kill(t)
+	x.gone = time.Now()
 	first, last := x.takenOver(t)
 	t.Logf("decided by an owner again %.2f to %.2f s after the kill", first.Seconds(), last.Seconds())
 	if last > 10*time.Second {
@@ -143,6 +163,7 @@ func TestOwnerIsPaused(t *testing.T) {
 	paused := x.nodes[2]
 	x.at = time.Now()
 	paused.signal(t, machine.Pause)
+	x.gone = time.Now()
 	t.Cleanup(func() { paused.signal(t, machine.Resume) })
 	first, last := x.takenOver(t)
 	t.Logf("decided by an owner again %.2f to %.2f s after the pause began", first.Seconds(), last.Seconds())
