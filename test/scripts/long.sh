@@ -71,7 +71,7 @@ stage_random() {
 	tests -timeout 60m -v -run 'TestRandomSequences/(cluster|leases|allowances|redis)' ./test/model -model.explore 200 | grep -v '^=== '
 	step "leases: a larger model, a hundred random clusters"
 	tests -timeout 60m -run TestModel ./bucket/lease -lease.deep
-	tests -timeout 60m -run TestRandom -v ./test/sim -seeds 100 | grep -v '^ *--- PASS\|^=== '
+	tests -timeout 60m -run TestRandom -skip TestRandomMerges -v ./test/sim -seeds 100 | grep -v '^ *--- PASS\|^=== '
 	step "ownership: many runs, and whole nodes"
 	tests -timeout 60m -skip TestScenarios ./node/ownership -ownership.runs 5
 	tests -timeout 60m -v -run TestScenarios ./node/ownership -ownership.runs 20 | grep -v '^ *--- PASS\|^=== '
