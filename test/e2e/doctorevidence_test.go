@@ -86,3 +86,14 @@ func TestDoctorShowsUpstreamErrors(t *testing.T) {
 	}
 	diagnosed(t, d, 1, "3 of the last 3 calls to the LLM proxy's upstream ai failed", "answers with a redirect")
 }
+
+func TestDoctorNotesDoubleCharges(t *testing.T) {
+	t.Parallel()
+	const note = "a crash of several nodes"
+	d := startSwift(t, "--unfinalized")
+	diagnosed(t, d, 0, note)
+	run(t, "upgrade", "finalize", "--addr", d.http).wants(t, 0)
+	if r := run(t, "doctor", "--addr", d.http); r.code != 0 || strings.Contains(r.stdout, note) {
+		t.Errorf("after finalizing: %+v", r)
+	}
+}

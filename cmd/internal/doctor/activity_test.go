@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/overview"
 )
 
@@ -68,5 +69,5 @@ policies:
 			wants(t, partial.report(""), "note limits old: release 0.5")
 		})
 	}
-	wants(t, OfCluster(nil, Policies{"limits.yaml", set}), "warning policies: limits.yaml:4")
+	wants(t, OfCluster(nil, Policies{"limits.yaml", set}, node.LatestClusterVersion), "warning policies: limits.yaml:4")
 }

@@ -34,7 +34,7 @@ func judged(all []member) Report {
 		}
 		examined = append(examined, m.Examined)
 	}
-	return OfCluster(examined, Policies{})
+	return OfCluster(examined, Policies{}, node.LatestClusterVersion)
 }
 
 // wants compares all findings with lines of the form "LEVEL CHECK NODES: a part of the text".
@@ -49,6 +49,13 @@ func wants(t *testing.T, r Report, want string) {
 		if head != strings.TrimSpace(fmt.Sprint(f.Level, " ", f.Check, " ", Names(f.Nodes))) || !strings.Contains(f.Fact+f.Remedy, part) || f.Remedy == "" {
 			t.Errorf("%+v, want %q", f, lines[i])
 		}
+	}
+}
+
+func TestDoubleChargesByClusterVersion(t *testing.T) {
+	const note = "note versions: can charge reservations twice"
+	for version, want := range map[uint32]string{2: note, 3: note, 4: "", 5: ""} {
+		wants(t, OfCluster(nil, Policies{}, version), want)
 	}
 }
 
