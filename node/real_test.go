@@ -72,8 +72,7 @@ func waitFor(t testing.TB, what string, holds func() bool) {
 }
 
 func TestRealCluster(t *testing.T) {
-	// On a busy machine, the default would suspect a node that only waits for a core.
-	nodes := realCluster(t, 3, func(_ int, c *Config) { c.FailureTimeout = 5 * time.Second })
+	nodes := realCluster(t, 3, nil)
 	ctx := context.Background()
 	var mu sync.Mutex
 	allowed := map[string]int{}

@@ -13,6 +13,7 @@ func TestStatusReportsCapacity(t *testing.T) {
 		`{"disk_size_bytes": 1000000000}`:                              "unhealthy: the disk is full at n1;",
 		`{"writes_fail": true}`:                                        "unhealthy: writes to the disk fail at n1;",
 		`{"disk_hangs": true, "writes_fail": true}`:                    "unhealthy: the disk does not answer at n1;",
+		`{"short_of_cpu": true}`:                                       "The process is short of CPU at n1.",
 		`{"table_full": true}`:                                         "unhealthy: the table is full at n1;",
 		`{"replicas_behind": 3}`:                                       "unhealthy: replicas are incomplete at n1;",
 		`{"disk_size_bytes": 1000000000, "disk_free_bytes": 90000000}`: "The disk is nearly full at n1.",

@@ -9,7 +9,7 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/base/pace"
 )
 
-// This file keeps extended leases safe, whatever their length. It implements rules 13 to 17 of DESIGN.md.
+// This file keeps extended leases safe, whatever their length. It implements rules 13 to 16 of DESIGN.md.
 
 // An extendedBeat is a Heartbeat that asks for a longer lease. Only clusters of version 5 send it.
 type extendedBeat struct {

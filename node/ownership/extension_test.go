@@ -244,6 +244,7 @@ func TestLongExtensionWaitsForRecord(t *testing.T) {
 	}
 	for _, wasClear := range []bool{false, true} {
 		m := New(Config{Self: Member{"a", 20}}, v.now)
+		m.Pacer().Permit(pace.Allowed)
 		m.Pacer().UseDisk(wasClear)
 		if m.Pacer().NeedsRecord(v.now) == wasClear {
 			t.Errorf("a restart changes the record; clear before: %v", wasClear)

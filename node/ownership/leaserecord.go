@@ -42,7 +42,7 @@ func (m pacer) UseDisk(wasClear bool) { m.record = leaseRecord{hasDisk: true, wa
 func (m pacer) NeedsRecord(now bucket.Instant) bool {
 	r := &m.record
 	isInherited := !r.wasClear && m.granted.mayHaveForgotten(now) // the next process must wait too
-	if now < r.neededUntil || isInherited {
+	if now < r.neededUntil || (isInherited && m.pacing.extensions != pace.Forbidden) {
 		return true
 	}
 	r.isWritten = false // the caller may remove the record

@@ -87,6 +87,7 @@ func TestOfCluster(t *testing.T) {
 		},
 		"detached":       {func(n nodes) { n[0].Facts.Detached = true }, "problem seeds n1: serves without its cluster"},
 		"no roll call":   {func(n nodes) { n[0].Facts.RollCallUnavailable = true }, "warning seeds n1: roll call is off"},
+		"short of CPU":   {func(n nodes) { n[0].Status.Capacity.ShortOfCPU = true }, "warning latency n1: The node is short of CPU"},
 		"stray timeouts": {func(n nodes) { n[0].Facts.Timeouts = &overview.Timeouts{Checks: 9, Answered: 1e6} }, ""},
 		"slow link": {
 			func(n nodes) { n[0].Facts.Timeouts = &overview.Timeouts{Checks: 9, Owners: []string{"n2"}} },
