@@ -314,7 +314,7 @@ func TestNameAndRoster(t *testing.T) {
 	defer s.Close()
 	name, err := s.Name()
 	roster, failed := s.Roster()
-	if name != "n1" || fmt.Sprint(roster) != "{[n1 n3] true map[n2:7] [] map[n3:b] []}" || err != nil || failed != nil {
+	if name != "n1" || fmt.Sprint(roster) != "{[n1 n3] true map[n2:7] [] map[n3:b] false []}" || err != nil || failed != nil {
 		t.Error(name, roster, err, failed)
 	}
 }
