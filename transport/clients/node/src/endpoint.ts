@@ -2,6 +2,7 @@
 
 import { addressesOf, connector } from "#transport";
 
+import { Health } from "./health.js";
 import type { Connect, TlsOptions, Transport } from "./transport.js";
 
 const REFRESH_MS = 5000;
@@ -15,6 +16,7 @@ export interface Node {
   skipUntil: number;
   failedAt: number;
   answeredAt: number;
+  health: Health;
   /** The liveness probe in progress, which all waiting calls share. */
   probe?: Promise<boolean>;
 }
@@ -62,7 +64,8 @@ export class Endpoint {
 
   #node(address?: string): Node {
     const url = address ? `${this.#url} (${address})` : this.#url;
-    return { url, transport: this.#connect(address), skipUntil: 0, failedAt: -Infinity, answeredAt: -Infinity };
+    const transport = this.#connect(address);
+    return { url, transport, health: new Health(), skipUntil: 0, failedAt: -Infinity, answeredAt: -Infinity };
   }
 }
 

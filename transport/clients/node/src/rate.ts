@@ -1,5 +1,7 @@
 // The grammar of rates in code. It is that of Go's policy.ParseInlineRate, and rates.json tests both.
 
+import type { Limit } from "./counters.js";
+
 export interface ParsedRate {
   count: number;
   /** It has a fraction if the period is no whole number of milliseconds. */
@@ -31,6 +33,12 @@ const GO_DURATION = new RegExp(
 
 /** Parses a rate such as "5/min", "50k per day", "5/1m30s" or "17/3s sliding". It throws a TypeError for anything else. */
 export function parseRate(text: unknown, what = "rate"): ParsedRate {
+  const { count, period, algorithm } = parseExactRate(text, what);
+  return { count: Number(count), periodMs: Number(period) / 1e6, algorithm };
+}
+
+/** Is `parseRate` without rounding. The period is in nanoseconds. */
+export function parseExactRate(text: unknown, what = "rate"): Omit<Limit, "burst"> {
   const found = typeof text === "string" ? RATE.exec(text.replace(/ +/g, " ")) : null;
   const [, digits = "0", scale = "", period = "", algorithm] = found ?? [];
   const count = BigInt(digits.replaceAll("_", "")) * (SCALES[scale] ?? 1n);
@@ -41,7 +49,7 @@ export function parseRate(text: unknown, what = "rate"): ParsedRate {
       `drossel: ${what} is ${shown}, want one rate such as "5/min" or "50k/12h": a whole number per ms, s, min, h, d or week`,
     );
   }
-  return { count: Number(count), periodMs: Number(ns) / 1e6, algorithm: algorithm as ParsedRate["algorithm"] };
+  return { count, period: ns, algorithm: algorithm as ParsedRate["algorithm"] };
 }
 
 /** Returns the nanoseconds of a period such as "10min", or 0. "M" is no unit, because it could mean month. */

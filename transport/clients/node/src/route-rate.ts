@@ -54,7 +54,7 @@ export class RouteRate<R> {
   }
 
   #warnIfLong(periodMs: number): void {
-    if (periodMs > SHORT_PERIOD_MS && !this.#options.policy) {
+    if (periodMs > SHORT_PERIOD_MS && !this.#options.policy && !this.#drossel.isLocal) {
       warnOnce(this.#drossel, `the limit at ${this.#line} has no name, so a change of the code can reset its counts or ` +
         "give them to another route: name it with the option policy, which resets them once");
     }

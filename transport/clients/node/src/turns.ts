@@ -8,6 +8,7 @@ import type { PacedRate } from "./paced-rate.js";
 import { ANY_WAIT_MS, type CheckOptions, encode } from "./request.js";
 import type { Held } from "./reservation.js";
 import { sleep } from "./sleep.js";
+import { isStanding } from "./standing-denials.js";
 import { type Call, Timing } from "./timing.js";
 
 const POLICY: Rate = { count: 0, period: 0, spaced: false, stale: 0 };
@@ -112,10 +113,12 @@ export class Turns {
     const target = call.state === "booking" ? this.#turn(key, call) : { key, limit: this.rate?.window };
     const charge = { ...target, cost: call.cost === 1 ? undefined : call.cost };
     const checkOnly = call.state === "probing";
+    const needsNode = !this.failOpen;
     if (this.rate || checkOnly) {
-      return this.#outcome(call, await this.client.check(this.policy, { ...charge, checkOnly, signal }));
+      const check = { ...charge, checkOnly, signal, needsNode };
+      return this.#outcome(call, await this.client.checkEncoded(encode(this.policy, check), check, false));
     }
-    const options = { ...charge, maxWaitMs: this.timing.queueTime(call, performance.now()), signal };
+    const options = { ...charge, maxWaitMs: this.timing.queueTime(call, performance.now()), signal, needsNode };
     const d = await this.client.checkEncoded(encode(this.policy, options), options, true);
     const held = d.http?.needs_reservation ? await this.#reserve(call, options) : undefined;
     const [outcome, waitMs] = this.#outcome(call, held?.reservation ?? d);
@@ -154,9 +157,10 @@ export class Turns {
   }
 
   #outcome(call: Call, d: Decision): [Outcome, number] {
+    const isBinding = d.refusal === "paused" || (this.failOpen && isStanding(d));
     if (d.refusal === "client_overloaded") {
       return ["outage", 0];
-    } else if (d.degraded && d.refusal !== "paused" && (this.rate || !d.node)) {
+    } else if (d.degraded && !isBinding && (this.rate || !d.node)) {
       return [this.failOpen ? "bypass" : "outage", 0];
     } else if (d.allowed) {
       return ["allowed", d.waitMs];

@@ -1,0 +1,68 @@
+// Validates a call for the local limiter, with the error codes of a node.
+
+import { addressKey } from "./address.js";
+import type { Limit } from "./counters.js";
+import { asError, DrosselError } from "./errors.js";
+import { checkNames } from "./options.js";
+import { parseExactRate } from "./rate.js";
+import type { Body } from "./request.js";
+
+const MAX_NAME_BYTES = 128;
+const MAX_KEY_BYTES = 4096;
+const MAX_PARTS = 16;
+
+/** With `isMistake`, a middleware responds with 500 instead of blaming its client. */
+export function invalid(message: string, isMistake = false): DrosselError {
+  return new DrosselError("invalid_argument", `invalid request: ${message}`, isMistake ? "mismatch" : undefined);
+}
+
+export function limitOf({ limit, http }: Body): Limit {
+  try {
+    checkNames(limit ?? {}, ["rate", "burst"]);
+    const { algorithm, count, period } = parseExactRate(limit?.rate);
+    const burst = BigInt(limit?.burst ?? count);
+    if (burst < 0n || burst > 2n ** 53n || (algorithm === "sliding" && burst !== count)) {
+      throw new RangeError(`burst is ${burst}, want 0 to 2^53, and none for a sliding window`);
+    }
+    return { algorithm, count, period, burst };
+  } catch (error) {
+    throw invalid(`limit: ${asError(error).message}`, http !== undefined);
+  }
+}
+
+export function costOf({ cost = 0, costs }: Body): bigint {
+  const { requests = cost || 1, ...others } = costs ?? {};
+  if (Object.keys(others).length > 0) {
+    throw invalid(`costs has ${Object.keys(others).join(", ")}, but a rate in code counts only requests`, true);
+  }
+  if (requests < 1 || (cost !== 0 && cost !== requests)) {
+    throw invalid("want a cost of at least 1, in either cost or costs");
+  }
+  return BigInt(requests);
+}
+
+/** Returns the name followed by the parts of the key, and the client's address if that is the key. */
+export function keyOf({ policy = "", key, parts, attributes, http }: Body): { path: string[]; address?: string } {
+  if (!policy || exceeds(policy, MAX_NAME_BYTES)) {
+    throw invalid(`want a policy name of 1 to ${MAX_NAME_BYTES} bytes: it is the key's namespace`);
+  }
+  const given = key === undefined ? parts : [key];
+  if (given) {
+    if (given.length > MAX_PARTS || exceeds(given.join(""), MAX_KEY_BYTES)) {
+      throw invalid(`want a key of at most ${MAX_PARTS} parts and ${MAX_KEY_BYTES} bytes: hash longer keys`);
+    }
+    return { path: [policy, ...given] };
+  }
+  if (http?.ip === undefined || attributes) {
+    throw invalid("no key: a rate in code needs one");
+  }
+  const address = addressKey(http.ip);
+  if (!address) {
+    throw invalid("http.ip is not an IP address: give the middleware a key, or configure your trusted proxies", true);
+  }
+  return { path: [policy, address], address };
+}
+
+function exceeds(text: string, bytes: number): boolean {
+  return text.length * 3 > bytes && new TextEncoder().encode(text).length > bytes;
+}
