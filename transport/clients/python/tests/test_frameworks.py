@@ -126,6 +126,13 @@ def test_a_route_is_limited_by_user_after_authentication(app):
         assert got == (429, "7", "application/problem+json")
 
 
+@pytest.mark.parametrize(("routes", "kind"), ROUTES)
+def test_a_local_client_limits_each_route(routes, kind):
+    web = routes(kind(local=True), rate="2/d")
+    for path in ("/a/1", "/b/1"):
+        assert [web.get(path, headers=ANN).status_code for _ in range(3)] == [200, 200, 429]
+
+
 @pytest.mark.parametrize("route", ["a", "b"])
 def test_a_slot_ends_with_the_request(app, route):
     web = app.create(policy="slots", in_flight=True)

@@ -15,6 +15,12 @@ from ._runtime import Runtime
 LOOKUP_INTERVAL = 10.0
 """How often a host name is resolved again while it is in use."""
 
+BUSY_TIME = 1.0
+"""How long a node that has refused a call as busy goes last, and gets no retries."""
+
+UNRESPONSIVE_TIME = 3.0
+"""How long a probe's timeout counts, beyond that of the next. Only calls start probes, so it must expire."""
+
 _LOOKUP_POLL = 0.002
 
 
@@ -28,6 +34,14 @@ class Node:
     hangs: bool = False  # that attempt timed out
     probed_at: float = -math.inf  # when the latest probe started, which all waiting calls share
     dead_at: float = -math.inf  # when a probe last failed
+    unresponsive_at: float = -math.inf  # when a probe timed out, if it has answered nothing since
+    busy_at: float = -math.inf  # when it last refused a call because of its load
+
+    def is_busy(self) -> bool:
+        return time.monotonic() - self.busy_at < BUSY_TIME
+
+    def is_unresponsive(self, timeout: float) -> bool:
+        return time.monotonic() - self.unresponsive_at < UNRESPONSIVE_TIME + timeout
 
     def is_silent_since(self, moment: float) -> bool:
         return self.silent_at > moment and self.silent_at > self.answered_at
@@ -59,9 +73,9 @@ class Endpoint:
         start = f"{method} {self._prefix}{path} HTTP/1.1\r\nHost: {self._authority}\r\n"
         return f"{start}{headers}Content-Length: {len(body)}\r\n\r\n".encode() + body
 
-    def refresh(self, now: float) -> None:
+    def refresh(self, now: float, interval: float = LOOKUP_INTERVAL) -> None:
         """Updates the nodes in the background, if that is due."""
-        if self.is_name and now - self._looked_up_at > LOOKUP_INTERVAL:
+        if self.is_name and now - self._looked_up_at > interval:
             self._start_lookup()
 
     async def resolve(self, runtime: Runtime, timeout: float) -> None:

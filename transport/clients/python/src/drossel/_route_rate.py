@@ -27,7 +27,7 @@ class RouteRate:
         except ValueError as error:
             self._core.report(error)
             return None
-        if period > _SHORT_PERIOD and not self._is_named:
+        if period > _SHORT_PERIOD and not self._is_named and not self._core.is_local:
             self._core.warn_once(
                 f"drossel: {self._place} has no name, so a change of the code can reset its counts or give them to "
                 "another route; name it with the option policy, which resets them once"

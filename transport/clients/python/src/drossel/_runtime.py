@@ -85,6 +85,11 @@ class Local(Generic[T]):
         return self._by_owner.setdefault(owner, self._create())
 
 
+def process_lock() -> "Local[threading.RLock]":
+    """Returns a lock for all threads and event loops. A forked process gets a new one, which nobody holds."""
+    return Local(Threads(), lambda: threading.RLock())  # gevent may replace the class later
+
+
 def run(work: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine that never suspends."""
     try:
@@ -134,7 +139,13 @@ class Threads:
 
     async def connect(self, sock: socket.socket, address: tuple[Any, ...], timer: Timer) -> None:
         sock.settimeout(timer.timeout)
-        sock.connect(address)
+        try:
+            sock.connect(address)
+        except TimeoutError as timeout:
+            try:
+                sock.getpeername()  # under gevent, a blocked hub also times out a connection that has succeeded
+            except OSError:
+                raise timeout from None
 
     async def send(self, sock: socket.socket, data: bytes, timer: Timer) -> None:
         sock.settimeout(timer.step)

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import Self, Unpack
 
 from ._cluster import Cluster
-from ._core import DEFAULT_MAX_PENDING, DEFAULT_TIMEOUT, DEFAULT_URL, Core
+from ._core import DEFAULT_MAX_PENDING, DEFAULT_URL, Core, check_local
 from ._decision import Decision
 from ._hold import Hold, outcome
 from ._request import Amounts, CheckOptions, PauseOptions, RefundOptions, ReserveOptions, ResetOptions, encode
@@ -81,9 +81,12 @@ class Drossel:
 
     Args:
         urls: The HTTP addresses of some or all nodes.
+        local: Use no daemons, and count rates in code in this process alone. Policies need `urls` instead.
         token: An access token with the role `check`.
-        timeout: Seconds for one attempt, excluding time in a queue.
+        timeout: Seconds for one attempt, excluding time in a queue. Default: 0.5, and more while this
+            process or the node is busy.
         fail_closed: Deny requests that no node decides. Either way they are `degraded`.
+        fail_local: Count rates in code in this process while no node decides. Policies still fail open or closed.
         on_error: Receives the errors that are not raised, also a middleware's, on any thread. By
             default the 1st, 2nd, 4th and so on go to the logger `drossel`.
         tls: The CA bundle and client certificate for `https`. Default: the system's CA bundle.
@@ -94,14 +97,18 @@ class Drossel:
         self,
         urls: str | Sequence[str] = DEFAULT_URL,
         *,
+        local: bool = False,
         token: str | None = None,
-        timeout: float = DEFAULT_TIMEOUT,
+        timeout: float | None = None,
         fail_closed: bool = False,
+        fail_local: bool = False,
         on_error: Callable[[Exception], object] | None = None,
         tls: ssl.SSLContext | None = None,
         max_pending: int = DEFAULT_MAX_PENDING,
     ) -> None:
-        self._core = Core(Cluster(Threads(), urls, token, timeout, tls), max_pending, fail_closed, on_error)
+        check_local(local, urls)
+        cluster = Cluster(Threads(), urls, token, timeout, tls)
+        self._core = Core(cluster, max_pending, fail_closed, on_error, local=local, fail_local=fail_local)
 
     def check(self, policy: str | None, **options: Unpack[CheckOptions]) -> Decision:
         """Decides a request, and consumes its cost if it is allowed."""

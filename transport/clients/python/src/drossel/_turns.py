@@ -13,9 +13,11 @@ from ._decision import Decision
 from ._dispatch import Dispatcher
 from ._errors import DrosselError
 from ._hold import Hold
+from ._local import LocalLimiter
 from ._paced_rate import PacedRate
 from ._request import CheckOptions, Json, ReserveOptions, encode
 from ._runtime import Event, Local
+from ._standing_denials import is_standing
 from ._timing import Call, Timing
 
 _JITTER_MS = 50  # without turns, the worker that is nearest to the cluster would otherwise win every retry
@@ -63,7 +65,7 @@ class Turns:
             raise LimitedError(None)
         pace = self._pace(call)
         # A fake counts nothing, so calls do not wait for each other.
-        backlogs = self._backlogs.get() if isinstance(self._core.transport, Dispatcher) else _Backlogs()
+        backlogs = self._backlogs.get() if isinstance(self._core.transport, Dispatcher | LocalLimiter) else _Backlogs()
         with backlogs.lock:
             backlog = backlogs.by_key.get((key, pace)) or Backlog(pace, self.timing)
             backlogs.by_key[key, pace] = backlog
@@ -130,14 +132,16 @@ class Turns:
         if not self._rate and call.state == "admitting":
             return await self._check_policy(charge, call)
         options = {**charge, "check_only": call.state == "probing" or None}
-        return *self._outcome(call, await self._core.check(encode(self._policy, options, CheckOptions))), None
+        check = encode(self._policy, options, CheckOptions)._replace(needs_node=not self._fail_open)
+        return *self._outcome(call, await self._core.check(check)), None
 
     async def _check_policy(self, charge: Json, call: Call) -> tuple[Outcome, float, Hold | None]:
         options = {**charge, "max_wait": self.timing.queue_time(call, now_ms()) / 1000}
-        d = await self._core.check(encode(self._policy, options, CheckOptions)._replace(can_reserve=True))
+        check = encode(self._policy, options, CheckOptions)._replace(can_reserve=True, needs_node=not self._fail_open)
+        d = await self._core.check(check)
         hold = None
         if d.http and d.http.needs_reservation:
-            request = encode(self._policy, options, ReserveOptions, begin=True)
+            request = encode(self._policy, options, ReserveOptions, begin=True)._replace(needs_node=check.needs_node)
             hold = await self._core.reserve_to_the_end(request, lambda ended: self._abandoned.update({call: ended}))
             d = hold.decision
         outcome, wait = self._outcome(call, d)
@@ -156,7 +160,8 @@ class Turns:
     def _outcome(self, call: Call, d: Decision) -> tuple[Outcome, float]:
         if d.refusal == "client_overloaded":
             return "outage", 0
-        if d.degraded and d.refusal != "paused" and (self._rate or not d.node):
+        is_binding = d.refusal == "paused" or (self._fail_open and is_standing(d))
+        if d.degraded and not is_binding and (self._rate or not d.node):
             return "bypass" if self._fail_open else "outage", 0
         if d.allowed:
             return "allowed", d.wait * 1000

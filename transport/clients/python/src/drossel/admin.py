@@ -117,7 +117,7 @@ class AsyncAdmin:
         tls: ssl.SSLContext | None = None,
     ) -> None:
         runtime = self._runtime()
-        self._cluster = Cluster(runtime, urls, token, timeout, tls)
+        self._cluster = Cluster(runtime, urls, token, seconds("timeout", timeout), tls)
         self._slots = Local(runtime, lambda: Slots(runtime, _MAX_CONNECTIONS))
 
     async def set_customer(

@@ -21,6 +21,7 @@ from ._decision import Identity
 from ._denials import Denials
 from ._errors import DrosselError
 from ._request import Json, Key, key_fields
+from ._standing_denials import StandingDenials
 from ._sync import Drossel
 
 __all__ = ["Call", "Fake", "fake"]
@@ -102,13 +103,14 @@ def _rejection(status: int) -> Json:
 def fake(drossel: Drossel | AsyncDrossel) -> Iterator[Fake]:
     """Answers the calls of a client during a block, also those of the middleware that already uses it."""
     core, double = drossel._core, Fake()
-    real = core.transport, core.denials
+    real = core.transport, core.denials, core.standing
     core.transport = _Transport(double)
     core.denials = _NoDenials()
+    core.standing = StandingDenials()
     try:
         yield double
     finally:
-        core.transport, core.denials = real
+        core.transport, core.denials, core.standing = real
 
 
 class _NoDenials(Denials):

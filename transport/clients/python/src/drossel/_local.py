@@ -1,0 +1,154 @@
+"""Counts rates in code in this process. It answers calls of the HTTP API as a node does: see local.json."""
+
+import json
+import time
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from ._cluster import IsAbandoned, Request
+from ._counters import Counter, Limit, counter_for
+from ._errors import DrosselError, invalid
+from ._headers import Report
+from ._local_request import cost_of, key_of, limit_of
+from ._recent import Recent
+from ._request import Call, Json, present
+from ._responder import Responder
+from ._runtime import process_lock
+
+# Estimates of memory, in bytes.
+MAX_SIZE = 64 << 20
+_KEY_SIZE = 650
+_RECORD_SIZE = 110
+
+# As at a node, a key has a counter for each class of periods: _PERIOD_UNIT times a power of two.
+_PERIOD_UNIT = 125_000_000
+_LAST_CLASS = 29
+
+_MAX_PAUSE = 3600 * 10**9
+_MAX_DURATION = 2**63 - 1
+
+
+class _Verdict(NamedTuple):
+    report: Report
+    wait: int
+    refusal: str | None
+
+
+@dataclass(slots=True)
+class _Usage:
+    counter: Counter
+    paused_until: int
+
+    def pause(self, now: int, duration: int) -> None:
+        if not 0 < duration <= _MAX_PAUSE:
+            raise invalid("want a duration above 0 and of at most an hour; a reset lifts a pause")
+        self.paused_until = max(self.paused_until, now + duration)
+
+    def decide(self, limit: Limit, now: int, cost: int, check_only: bool) -> _Verdict:
+        paused = max(self.paused_until - now, 0)
+        retry_after = self.counter.retry_after(cost)
+        allowed = retry_after == 0 and not paused
+        wait = self.counter.reset_after() if allowed and limit.algorithm == "paced" else 0
+        if allowed and not check_only:
+            self.counter.charge(cost)
+        report = Report(
+            allowed=allowed,
+            name="inline",
+            unit="requests",
+            limit=limit.capacity(),
+            remaining=0 if paused else self.counter.remaining(),
+            window=min(limit.window(), _MAX_DURATION),
+            reset_after=min(max(self.counter.reset_after(), paused), _MAX_DURATION),
+            retry_after=None if allowed or retry_after is None else min(max(retry_after, paused), _MAX_DURATION),
+            refills=limit.algorithm != "sliding",
+        )
+        return _Verdict(report, wait, "paused" if paused else None)
+
+
+class LocalLimiter:
+    """The Transport of a client without daemons. All threads and event loops share its counts."""
+
+    def __init__(self) -> None:
+        self._usage: Recent[_Usage] = Recent(MAX_SIZE)
+        self._lock = process_lock()
+
+    async def decide(self, path: str, call: Call, is_abandoned: IsAbandoned) -> Json:
+        return self.answer(path, call.body)
+
+    async def update(self, request: Request) -> Json:
+        return self.answer(request.path, request.body)
+
+    def close(self) -> None:
+        self._usage = Recent(MAX_SIZE)
+
+    def answer(self, route: str, text: bytes) -> Json:
+        body = json.loads(text)
+        if route == "/v1/reserve" or not ("limit" in body or body.get("inline")):
+            raise DrosselError(
+                "not_found",
+                "policies and reservations need a daemon, but this client is local: "
+                "pass a rate in code (to reset one, inline), or replace the option local with urls",
+                "no_policies",
+            )
+        path, address = key_of(body)
+        if route == "/v1/reset":
+            self._reset(path)
+            return {}
+        responder = Responder(body["http"]) if "http" in body else None
+        verdict = self._apply(route, path, body)
+        return _to_answer(body["policy"], verdict, responder, address) if verdict else {}
+
+    def _apply(self, route: str, path: list[str], body: Json) -> _Verdict | None:
+        limit = limit_of(body)
+        cost = cost_of(body)
+        key = json.dumps([_class_of(limit), path])
+        verdict = None
+        with self._lock.get():
+            now = time.monotonic_ns()
+            known = self._usage.get(key)
+            counter = counter_for(limit, now, known.counter if known else None)
+            usage = _Usage(counter, known.paused_until if known else 0)
+            if route == "/v1/pause":
+                usage.pause(now, _nanoseconds(body["duration"]))
+            elif body.get("refund"):
+                counter.refund(cost, now - _nanoseconds(body.get("ago", "0ms")))
+            else:
+                verdict = usage.decide(limit, now, cost, body.get("check_only") or body.get("cost") == 0)
+            self._usage.set(key, usage, _KEY_SIZE + len(key) + _RECORD_SIZE * len(counter.records))
+        return verdict
+
+    def _reset(self, path: list[str]) -> None:
+        turns = [*path[:-1], f"{path[-1]} (turns)"]  # the pacer of outgoing calls
+        with self._lock.get():
+            for period_class in range(_LAST_CLASS + 1):
+                self._usage.delete(json.dumps([period_class, path]))
+                self._usage.delete(json.dumps([period_class, turns]))
+
+
+def _class_of(limit: Limit) -> int:
+    return min((limit.period // _PERIOD_UNIT).bit_length(), _LAST_CLASS) if limit.amount else _LAST_CLASS
+
+
+def _nanoseconds(duration: str) -> int:
+    return int(duration.removesuffix("ms")) * 10**6
+
+
+def _to_answer(policy: str, verdict: _Verdict, responder: Responder | None, address: str | None) -> Json:
+    r = verdict.report
+    times = {"retry_after": r.retry_after, "reset_after": r.reset_after, "window": r.window, "wait": verdict.wait}
+    answer: Json = {
+        "allowed": r.allowed,
+        "limit": r.limit,
+        "remaining": r.remaining,
+        "never": not r.allowed and r.retry_after is None,
+        "policy": policy,
+        "limit_name": r.name,
+        "unit": r.unit,
+        "refusal": verdict.refusal,
+        "decided_by": "local",
+        **{name: f"{ns / 10**9}s" for name, ns in present(times).items()},
+    }
+    if responder:
+        http = responder.allow(policy, r) if r.allowed else responder.deny(r, verdict.refusal)
+        answer["http"] = {**http, "key": address}
+    return answer

@@ -1,0 +1,115 @@
+"""Rates in code that are counted in the process."""
+
+import base64
+import json
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from types import SimpleNamespace
+
+import fastapi
+import flask
+import pytest
+from conftest import PATIENCE, error
+from fastapi.testclient import TestClient
+
+from drossel import AsyncDrossel, Drossel, DrosselError, _headers, _local, asgi, wsgi
+from drossel._decision import to_decision
+from drossel.fastapi import limit as limit_fastapi
+from drossel.flask import limit as limit_flask
+
+CASES = json.loads((Path(__file__).parents[2] / "local.json").read_bytes())["cases"]
+
+
+def comparable(answer):
+    http = answer.get("http", {})
+    admission = http.get("admission") and json.loads(base64.urlsafe_b64decode(http["admission"] + "=="))
+    return to_decision({**answer, "decided_by": "", "http": {**http, "admission": admission}})
+
+
+@pytest.mark.parametrize("case", CASES, ids=lambda case: case["name"])
+def test_answers_as_go_does(case, monkeypatch):
+    clock = SimpleNamespace(monotonic_ns=lambda: clock.now, time_ns=lambda: clock.now)
+    monkeypatch.setattr(_local, "time", clock)
+    monkeypatch.setattr(_headers, "time", clock)
+    limiter = _local.LocalLimiter()
+    for step in case["steps"]:
+        clock.now = step["at"] * 10**6
+        call = step["path"], json.dumps(step["body"]).encode()
+        if "error" in step:
+            with pytest.raises(DrosselError) as raised:
+                limiter.answer(*call)
+            assert (raised.value.code, raised.value.reason) == (step["error"]["code"], step["error"].get("reason"))
+        elif "want" in step:
+            assert comparable(limiter.answer(*call)) == comparable(step["want"]), step
+        else:
+            limiter.answer(*call)
+
+
+@pytest.mark.parametrize("kind", ["flask", "wsgi", "fastapi", "asgi"])
+def test_the_third_request_gets_429(kind):
+    def hello():
+        return "hello"
+
+    app = flask.Flask(__name__) if kind in ("flask", "wsgi") else fastapi.FastAPI()
+    if kind == "flask":
+        hello = limit_flask(Drossel(local=True), rate="2/d")(hello)
+    elif kind == "wsgi":
+        app.wsgi_app = wsgi.Limit(app.wsgi_app, Drossel(local=True), rate="2/d")
+    elif kind == "fastapi":
+        app.router.dependencies.append(fastapi.Depends(limit_fastapi(AsyncDrossel(local=True), rate="2/d")))
+    else:
+        app.add_middleware(asgi.Limit, AsyncDrossel(local=True), rate="2/d")
+    app.get("/")(hello)
+    client = app.test_client() if isinstance(app, flask.Flask) else TestClient(app)
+    assert [client.get("/").status_code for _ in range(3)] == [200, 200, 429]
+
+
+def test_policies_need_a_daemon():
+    with pytest.raises(DrosselError, match="need a daemon"):
+        Drossel(local=True).check("api", key="ann")
+    with pytest.raises(TypeError, match="fail_local"):
+        Drossel("http://127.0.0.1:7080", local=True)
+
+
+def test_threads_share_the_counts_until_close():
+    drossel = Drossel(local=True)
+
+    def allows(_=None):
+        return drossel.check("api", key="ann", limit={"rate": "100/week"}).allowed
+
+    with ThreadPoolExecutor(8) as pool:
+        assert sum(pool.map(allows, range(300))) == 100
+    drossel.close()
+    assert allows()
+
+
+def test_a_flood_evicts_only_idle_keys(monkeypatch):
+    monkeypatch.setattr(_local, "MAX_SIZE", 20_000)
+    drossel = Drossel(local=True)
+
+    def allows(key):
+        return drossel.check("api", key=key, limit={"rate": "1/d"}).allowed
+
+    assert allows("idle")
+    for i in range(50):
+        assert allows(i)
+        assert allows("active") == (i == 0)
+    assert allows("idle")
+
+
+def test_fail_local_counts_failed_logins(node):
+    node.answers = dict.fromkeys(["/v1/check", "/v1/reset"], error(503, "unavailable"))
+    drossel = Drossel(node.url, timeout=PATIENCE, fail_local=True, fail_closed=True)
+    app = flask.Flask(__name__)
+    app.wsgi_app = wsgi.Limit(app.wsgi_app, drossel, policy="login", rate="2/d", count_if=lambda status: status == 401)
+    app.get("/<int:status>")(lambda status: ("", status))
+
+    def get(status):
+        return app.test_client().get(f"/{status}", buffered=True).status_code
+
+    assert [get(status) for status in (200, 200, 200, 401, 401, 200)] == [200, 200, 200, 401, 401, 429]
+    assert not any("refund" in call for call in node.sent("/v1/check"))
+    with pytest.raises(DrosselError):
+        drossel.reset("login", key="127.0.0.1", inline=True)
+    assert get(200) == 200
+    assert not drossel.check("api", key="ann")

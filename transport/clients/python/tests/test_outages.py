@@ -1,0 +1,167 @@
+"""Busy, silent and absent nodes."""
+
+import asyncio
+import json
+import socket
+from contextlib import suppress
+from pathlib import Path
+from types import SimpleNamespace
+
+import flask
+import pytest
+from conftest import PATIENCE, error
+
+from drossel import AsyncDrossel, Drossel, DrosselError, _cluster, _core, _dispatch, _nodes
+from drossel._runtime import Threads, run
+from drossel.flask import limit
+
+SHARED = json.loads((Path(__file__).parents[2] / "outages.json").read_bytes())
+BUSY = error(503, "unavailable", message="unavailable: too many checks from this address are in flight")
+ANSWERS = {**SHARED["answers"], "busy": BUSY, "down": error(503, "unavailable")}
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    clock = SimpleNamespace(now=1.0, monotonic=lambda: clock.now)
+    for module in (_cluster, _core, _dispatch, _nodes):
+        monkeypatch.setattr(module, "time", clock)
+    return clock
+
+
+def reserve(client, policy, options):
+    async def with_asyncio():
+        async with client.client.reserve(policy, **options) as reservation:
+            return reservation
+
+    if not isinstance(client, Drossel):
+        return client.runner.run(with_asyncio())
+    with client.reserve(policy, **options) as reservation:
+        return reservation
+
+
+@pytest.mark.parametrize("case", SHARED["cases"], ids=lambda case: case["name"])
+def test_shared_case(case, node, new_client, clock):
+    fail_closed = case.get("fail_closed", False)
+    client = new_client(node.url, fail_closed=fail_closed)
+    for step in case["steps"]:
+        clock.now = step["at"]
+        answer = ANSWERS[step["daemon"]]
+        node.answers = dict.fromkeys(["/v1/check", "/v1/reserve", "/v1/reset"], answer)
+        options = {"key": "ann", **step.get("request", {})}
+        options["key"] = options.pop("parts", options["key"])
+        policy = options.pop("policy", "api")
+        if "want" not in step:
+            with suppress(DrosselError):
+                getattr(client, step["op"])(policy, **options)
+            continue
+        d = reserve(client, policy, options) if step.get("op") == "reserve" else client.check(policy, **options)
+        if step["want"] == "answer":
+            assert (d.allowed, d.degraded) == (answer["allowed"], answer.get("degraded", False)), step
+        elif step["want"] == "fallback":
+            assert (d.allowed, d.degraded, d.decided_by) == (not fail_closed, True, "timeout"), step
+        else:
+            assert (d.allowed, d.degraded, d.retry_after) == (False, True, step.get("retry_after")), step
+            assert d.never == ("retry_after" not in step)
+
+
+def test_a_middleware_repeats_a_denial_until_a_reset(node, clock):
+    drossel = Drossel(node.url, timeout=PATIENCE)
+    app = flask.Flask(__name__)
+    app.get("/")(limit(drossel, policy="api")(lambda: "hello"))
+    for name in ("rate", "down"):
+        clock.now += 10
+        node.answers["/v1/check"] = ANSWERS[name]
+        response = app.test_client().get("/")
+    assert response.status_code == 429
+    assert (response.headers["Retry-After"], response.headers["RateLimit"]) == ("50", '"api";r=0;t=50')
+    drossel.reset("api", key="127.0.0.1")
+    assert app.test_client().get("/").status_code == 200
+
+
+def test_busy_nodes_get_no_retries_and_are_not_down(new_node, new_client, clock):
+    nodes = [new_node() for _ in range(3)]
+    for node in nodes:
+        node.answers["/v1/check"] = BUSY
+    client = new_client([node.url for node in nodes])
+    assert all(client.check("api", key="ann").degraded for _ in range(10))
+    assert sum(len(node.calls) for node in nodes) == 3 + 9
+    clock.now += 1
+    nodes[0].answers.clear()
+    assert not any(client.check("api", key="ann").degraded for _ in range(10))
+
+
+def test_a_busy_batch_is_not_repeated(node, clock):
+    node.answers["/v1/check"] = BUSY
+    client = AsyncDrossel(node.url, timeout=PATIENCE)
+
+    async def burst():
+        return await asyncio.gather(*(client.check("api", key=i) for i in range(50)))
+
+    assert all(d.degraded for d in asyncio.run(burst()))
+    assert len(node.calls) == 2  # the first check, and a batch of the others
+
+
+@pytest.mark.parametrize("fail_closed", [False, True])
+def test_only_probes_wait_for_a_silent_node(node, clock, monkeypatch, fail_closed):
+    paths = []
+    probes = []
+
+    async def time_out(cluster, node, request):
+        paths.append(request.path)
+        clock.now += 0.5
+        return _cluster._Failure("timed out", True, cause=TimeoutError())
+
+    def end_probes():
+        while probes:
+            run(probes.pop())
+
+    client = Drossel(node.url, timeout=PATIENCE, fail_closed=fail_closed)
+    monkeypatch.setattr(Threads, "spawn", lambda _, work: probes.append(work))
+    with monkeypatch.context() as silence:
+        silence.setattr(_cluster.Cluster, "_exchange", time_out)
+        for _ in range(3):
+            assert client.check("api", key="ann").degraded
+            assert reserve(client, "api", {"key": "ann"}).degraded
+            end_probes()
+        client.refund("api", key="ann")
+    decisions = ["/v1/check", "/v1/reserve"]
+    assert paths == (decisions * 3 if fail_closed else [*decisions, "/livez"]) + ["/v1/check"]
+    clock.now += PATIENCE
+    assert client.check("api", key="ann").degraded != fail_closed
+    end_probes()
+    assert not client.check("api", key="ann").degraded
+
+
+@pytest.mark.parametrize(
+    ("timeout", "step", "is_answering", "want"),
+    [
+        (None, 0.0625, False, 10),
+        (None, 0.25, False, 26),
+        (0.5, 0.25, False, 10),
+        (None, 0.0625, True, 40),
+        (0.5, 0.0625, True, 10),
+    ],
+)
+def test_only_the_default_timeout_allows_for_load(refusing_url, clock, timeout, step, is_answering, want):
+    cluster = _cluster.Cluster(Threads(), refusing_url, None, timeout, None)
+    [node] = cluster._nodes()
+    timer = _cluster._Timer(cluster, node, _cluster.Request("/v1/reserve"))
+    steps = 0
+    with suppress(TimeoutError):
+        while steps < 100:
+            steps += 1
+            clock.now += step
+            node.answered_at = clock.now if is_answering else 0
+            timer.tick()
+    assert steps == want
+
+
+def test_a_connection_that_is_noticed_late_is_used(node, monkeypatch):
+    connect = socket.socket.connect
+
+    def connect_late(sock, address):
+        connect(sock, address)
+        raise TimeoutError
+
+    monkeypatch.setattr(socket.socket, "connect", connect_late)
+    assert not Drossel(node.url, timeout=PATIENCE).check("api", key="ann").degraded
