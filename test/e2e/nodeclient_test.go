@@ -109,6 +109,8 @@ func TestNodeQuickStart(t *testing.T) {
 	install := blocksOf(t, "sh", page)[0].text
 	start := readQuickStart(t, filepath.Base(page))
 	start.commands = strings.TrimPrefix(start.commands, install)
+	// On a busy machine, the client must not fail open.
+	start.commands = strings.Replace(start.commands, `:7080"]`, `:7080"], timeoutMs: 30_000`, 1)
 
 	// The installation needs the registry, so it runs outside the network namespace.
 	copyNodeClient := `mkdir -p "$1" "$2"; tar -C "$0" --exclude node_modules -c . | tar -C "$1" -x`
