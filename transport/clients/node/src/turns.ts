@@ -5,7 +5,7 @@ import type { Drossel } from "./client.js";
 import type { Decision } from "./decision.js";
 import { DrosselError } from "./errors.js";
 import type { PacedRate } from "./paced-rate.js";
-import { ANY_WAIT_MS, type CheckOptions, encode } from "./request.js";
+import { ANY_WAIT_MS, type CheckOptions, encode, NEEDS_NODE } from "./request.js";
 import type { Held } from "./reservation.js";
 import { sleep } from "./sleep.js";
 import { isStanding } from "./standing-denials.js";
@@ -111,14 +111,12 @@ export class Turns {
       return ["paused", pausedMs];
     }
     const target = call.state === "booking" ? this.#turn(key, call) : { key, limit: this.rate?.window };
-    const charge = { ...target, cost: call.cost === 1 ? undefined : call.cost };
+    const charge = { ...target, cost: call.cost === 1 ? undefined : call.cost, [NEEDS_NODE]: !this.failOpen };
     const checkOnly = call.state === "probing";
-    const needsNode = !this.failOpen;
     if (this.rate || checkOnly) {
-      const check = { ...charge, checkOnly, signal, needsNode };
-      return this.#outcome(call, await this.client.checkEncoded(encode(this.policy, check), check, false));
+      return this.#outcome(call, await this.client.check(this.policy, { ...charge, checkOnly, signal }));
     }
-    const options = { ...charge, maxWaitMs: this.timing.queueTime(call, performance.now()), signal, needsNode };
+    const options = { ...charge, maxWaitMs: this.timing.queueTime(call, performance.now()), signal };
     const d = await this.client.checkEncoded(encode(this.policy, options), options, true);
     const held = d.http?.needs_reservation ? await this.#reserve(call, options) : undefined;
     const [outcome, waitMs] = this.#outcome(call, held?.reservation ?? d);

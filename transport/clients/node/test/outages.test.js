@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
 
-import { Drossel } from "drossel";
+import { Drossel, LimitedError, pacedFetch } from "drossel";
 import { limit } from "drossel/fetch";
 
 import { failure, mockNode } from "./mock.js";
@@ -72,6 +72,16 @@ test("a middleware repeats a denial until a reset", async (t) => {
   assert.deepEqual([status, headers.get("Retry-After"), headers.get("RateLimit")], [429, "50", '"api";r=0;t=50']);
   await assert.rejects(drossel.reset("api", { key: "192.0.2.1" }));
   assert.equal((await get()).status, 200);
+});
+
+test("an outgoing call that fails open obeys a denial", async (t) => {
+  const clock = fakeClock(t);
+  const node = await scriptedNode(t, "quota");
+  const paced = pacedFetch(new Drossel({ ...patient, urls: node.url }), "api", { failOpen: true, fetch: assert.fail });
+  await assert.rejects(paced(node.url), LimitedError);
+  node.state = "down";
+  clock.now += 10_000;
+  await assert.rejects(paced(node.url), LimitedError);
 });
 
 test("busy nodes get no retries, and are not down", async (t) => {
