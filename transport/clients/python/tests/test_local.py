@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from types import SimpleNamespace
 
+import apps
 import fastapi
 import flask
 import pytest
@@ -62,6 +63,23 @@ def test_the_third_request_gets_429(kind):
     app.get("/")(hello)
     client = app.test_client() if isinstance(app, flask.Flask) else TestClient(app)
     assert [client.get("/").status_code for _ in range(3)] == [200, 200, 429]
+
+
+def test_the_third_request_gets_429_from_a_throttle():
+    apps.set_up_django()
+    from django import http, test, urls
+    from rest_framework.views import APIView
+
+    from drossel.rest_framework import throttle
+
+    class Items(APIView):
+        throttle_classes = (throttle(Drossel(local=True), rate="2/d"),)
+
+        def get(self, _):
+            return http.HttpResponse()
+
+    apps.urlpatterns[:] = [urls.path("", Items.as_view())]
+    assert [test.Client().get("/").status_code for _ in range(3)] == [200, 200, 429]
 
 
 def test_policies_need_a_daemon():
