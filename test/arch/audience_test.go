@@ -66,6 +66,7 @@ var audiences = map[string]audience{
 	"transport/envoy/beside":  forUsers,
 	"transport/headers":       forUsers,
 	"transport/interceptor":   forUsers,
+	"transport/lag":           implementation,
 	"transport/lending":       implementation,
 	"transport/llm":           forUsers,
 	"transport/mem":           implementation,

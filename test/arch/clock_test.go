@@ -19,7 +19,7 @@ var clock = []string{"Now", "Since", "Until", "After", "AfterFunc", "Tick", "New
 var clocked = []string{
 	"transport/api", "transport/door", "transport/envoy", "transport/internal/inflight", "transport/internal/sleep",
 	"transport/llm", "transport/middleware", "transport/pace", "transport/resp", "transport/web", "test/bench/internal/web",
-	"test/receiver", "transport/internal/nested",
+	"test/receiver", "transport/internal/nested", "transport/lag",
 }
 
 // clockUses returns where a file reads the clock and must not. Only node, what cmd runs, and the edges that are clocked may:

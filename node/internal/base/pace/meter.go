@@ -7,32 +7,27 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/transport/lag"
 )
 
-// probeInterval is the shortest time between two probes.
-const probeInterval = 50 * time.Millisecond
-
-// A Meter measures the lag of this process: how long a goroutine waits for the CPU when a message has arrived.
-//
-// Timers do not show that wait. A goroutine that a timer wakes runs next, whereas one that the network wakes
-// joins the global run queue. So in a busy process, a timeout overtakes an answer that has already arrived.
-// The Meter times runtime.Gosched, which joins that same queue.
+// A Meter turns the lag of this process into slack. Package lag explains how that is measured.
 //
 // It probes only while it is read. All times count from the origin. It is safe for concurrent use.
 type Meter struct {
-	origin    time.Time
+	probe     *lag.Probe
 	calmUntil atomic.Int64 // until then, there is no slack and no probe is due
 
-	mu      sync.Mutex
-	yield   func()
-	probing bool
-	began   time.Duration // of the latest probe
-	lag     time.Duration // of the last finished probe
-	pace    Pace
+	mu    sync.Mutex // never held while calling probe
+	yield func()
+	pace  Pace
 }
 
 // NewMeter returns a Meter whose times count from origin.
-func NewMeter(origin time.Time) *Meter { return &Meter{origin: origin, yield: runtime.Gosched} }
+func NewMeter(origin time.Time) *Meter {
+	m := &Meter{yield: runtime.Gosched}
+	m.probe = lag.NewProbe(origin, m.schedule, m.observe)
+	return m
+}
 
 // SetScheduler replaces runtime.Gosched, for a process whose CPU is simulated.
 func (m *Meter) SetScheduler(yield func()) {
@@ -50,25 +45,13 @@ type Reading struct {
 
 // Read returns the current state, and starts a probe if one is due.
 func (m *Meter) Read(now time.Duration) Reading {
+	latest, next := m.probe.Read(now)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	at := bucket.Instant(now)
-	if now-m.began-m.lag > minHold && !m.probing { // the last probe is too old to say anything
-		m.lag = 0
-	}
-	lag := m.lag
-	switch {
-	case m.probing:
-		lag = max(lag, now-m.began)
-		m.pace.Lagged(at, lag)
-	case now-m.began >= probeInterval:
-		m.probing = true
-		m.began = now
-		go m.probe(m.yield)
-	}
-	r := Reading{Lag: lag, Slack: m.pace.Slack(at), IsShort: m.pace.IsShort(at)}
+	r := Reading{Lag: latest, Slack: m.pace.Slack(at), IsShort: m.pace.IsShort(at)}
 	if r.Slack == 0 {
-		m.calmUntil.Store(int64(m.began + probeInterval))
+		m.calmUntil.Store(int64(next))
 	}
 	return r
 }
@@ -81,12 +64,15 @@ func (m *Meter) Slack(now time.Duration) time.Duration {
 	return m.Read(now).Slack
 }
 
-func (m *Meter) probe(yield func()) {
+func (m *Meter) schedule() {
+	m.mu.Lock()
+	yield := m.yield
+	m.mu.Unlock()
 	yield()
+}
+
+func (m *Meter) observe(now, wait time.Duration) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	now := time.Since(m.origin)
-	m.probing = false
-	m.lag = now - m.began
-	m.pace.Lagged(bucket.Instant(now), m.lag)
+	m.pace.Lagged(bucket.Instant(now), wait)
 }
