@@ -115,7 +115,7 @@ func TestClientsDefaultDeadline(t *testing.T) {
 		}
 		defer gone.Close()
 		synctest.Wait()
-		if degraded, took := checkKeys(t, gone); degraded != 30 || took != 20*time.Millisecond {
+		if degraded, took := checkKeys(t, gone); degraded != 30 || took != 0 {
 			t.Errorf("without a connection: %d fallbacks after %v", degraded, took)
 		}
 	})

@@ -52,6 +52,15 @@ func (c *Client) Reserve(ctx context.Context, r policy.ReserveRequest) (policy.R
 	if hasOwnID && wasLive && err != nil && ctx.Err() != nil {
 		c.abandon(in)
 	}
+	req := costsOf(&r)
+	hash := c.hints.hash(&req)
+	if inBacklog := errors.Is(err, errOverloaded); inBacklog || errors.Is(err, errUndecided) {
+		d, err := c.undecided(hash, &req, inBacklog)
+		return withDecision(placeholder, d), err
+	}
+	if err == nil {
+		c.denials.record(hash, &req, &res.Decision)
+	}
 	return c.orFallback(res, err, placeholder)
 }
 
@@ -64,9 +73,10 @@ func (c *Client) abandon(in *drosselv1.ReserveRequest) {
 		return
 	}
 	c.wg.Go(func() {
-		out, _ := hedge(c.ctx, c, c.deadline(), func(ctx context.Context, e *endpoint) (*drosselv1.Reservation, error) {
+		repeat := func(ctx context.Context, e *endpoint) (*drosselv1.Reservation, error) {
 			return e.reservations.Reserve(ctx, in)
-		}, func(*drosselv1.Reservation) bool { return true })
+		}
+		out, _ := hedge(c.ctx, c, c.deadline(), newAttempts(), repeat, func(*drosselv1.Reservation) bool { return true })
 		if out.GetId() != "" {
 			_ = c.Cancel(policy.WithAbandonment(c.ctx), out.GetId()) // otherwise it expires
 		}
@@ -79,8 +89,14 @@ func (c *Client) reserve(ctx context.Context, in *drosselv1.ReserveRequest) (pol
 		made  policy.Reservation
 		later *deferral
 	}
+	if ctx.Err() == nil && c.skipsWait() {
+		c.counts.reservations.Add(1)
+		return policy.Reservation{}, errUndecided
+	}
+	tries := newAttempts()
+	tries.isNewWork = true
 	inBurst := c.reserving.Add(1) > burstCalls
-	a, err := hedge(ctx, c, c.deadline(), func(ctx context.Context, e *endpoint) (a answer, err error) {
+	a, err := hedge(ctx, c, c.deadline(), tries, func(ctx context.Context, e *endpoint) (a answer, err error) {
 		out, err := e.reservations.Reserve(ctx, in)
 		if out.GetDeferred() != nil {
 			a.later = newDeferral(e, out.GetDeferred())
@@ -91,7 +107,7 @@ func (c *Client) reserve(ctx context.Context, in *drosselv1.ReserveRequest) (pol
 	}, func(a answer) bool { return a.made.Allowed || a.later != nil })
 	inBurst = c.reserving.Add(-1) >= burstCalls || inBurst
 	if inBurst && errors.Is(err, errUndecided) && c.nodesAnswer() {
-		return policy.Reservation{Decision: c.overloaded(in.GetRequest().GetPolicy())}, nil
+		return policy.Reservation{}, errOverloaded
 	}
 	if a.later != nil {
 		return c.reserveWaiting(ctx, in, a.later)
@@ -174,13 +190,14 @@ func (c *Client) updateReservation(
 	ctx context.Context, placeholder policy.Reservation,
 	call func(context.Context, *endpoint) (*drosselv1.Reservation, error),
 ) (policy.Reservation, error) {
-	r, err := hedge(ctx, c, c.deadline(), func(ctx context.Context, e *endpoint) (policy.Reservation, error) {
+	attempt := func(ctx context.Context, e *endpoint) (policy.Reservation, error) {
 		out, err := call(ctx, e)
 		if err != nil {
 			return policy.Reservation{}, err
 		}
 		return reservationFromProto(out)
-	}, func(r policy.Reservation) bool { return r.Allowed })
+	}
+	r, err := hedge(ctx, c, c.deadline(), newAttempts(), attempt, func(r policy.Reservation) bool { return r.Allowed })
 	return c.orFallback(r, err, placeholder)
 }
 
@@ -205,16 +222,21 @@ func (c *Client) orFallback(
 // denial.
 func (c *Client) fallbackReservation(r policy.Reservation) (policy.Reservation, error) {
 	d, err := c.fallback(r.Policy)
-	if err != nil || !d.Allowed {
-		return policy.Reservation{Decision: d}, err
+	return withDecision(r, d), err
+}
+
+func withDecision(r policy.Reservation, d policy.Decision) policy.Reservation {
+	if !d.Allowed {
+		return policy.Reservation{Decision: d}
 	}
-	r.Decision, r.Costs = d, maps.Clone(r.Costs)
-	return r, nil
+	r.Decision = d
+	r.Costs = maps.Clone(r.Costs)
+	return r
 }
 
 // retrySettlement runs a Settle or Cancel call, and retries it until SettleDeadline.
 func retrySettlement[T any](ctx context.Context, c *Client, call func(context.Context, *endpoint) (T, error)) (T, error) {
-	out, err := hedge(ctx, c, c.cfg.SettleDeadline, call, func(T) bool { return true })
+	out, err := hedge(ctx, c, c.settleTimeout, newAttempts(), call, func(T) bool { return true })
 	if errors.Is(err, errUndecided) {
 		err = fmt.Errorf("%w: %w: retry later", policy.ErrUnavailable, err)
 	}

@@ -40,6 +40,9 @@ type endpoint struct {
 	readyBy         time.Time     // if not ready, it counts as connecting instead of down until then
 	backoff         time.Duration // current backoff, or 0 if the last call was answered
 	backoffUntil    time.Time
+	timeouts        int       // consecutive calls that got no response, although they had the time
+	busyAt          time.Time // when the node last refused a call as busy
+	sendScheduled   bool      // a timer ends the spacing of batches
 }
 
 const (
@@ -94,7 +97,7 @@ func (c *Client) addEndpoint(addr, name string) error {
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{
 			Time: pingInterval, Timeout: pingTimeout, PermitWithoutStream: true,
 		}),
-		grpc.WithConnectParams(connectParams), grpc.WithUserAgent("drossel-client"), grpc.WithIdleTimeout(0),
+		grpc.WithConnectParams(connectParams), grpc.WithUserAgent(userAgent), grpc.WithIdleTimeout(0),
 		// With dynamic flow-control windows, gRPC sends a ping after nearly every response.
 		grpc.WithStaticStreamWindowSize(maxCallBytes), grpc.WithStaticConnWindowSize(maxCallBytes),
 	}
@@ -147,6 +150,7 @@ func (c *Client) watchState(e *endpoint) {
 		}
 		e.ready = ready
 		if changed {
+			e.timeouts = 0
 			c.sendLocked()
 		}
 		c.mu.Unlock()
@@ -179,13 +183,23 @@ func (e *endpoint) updateBackoff(now time.Time, err error, refused bool) bool {
 	if !refused && err == nil {
 		e.answeredAt = now
 	}
-	if !refused && !isTimeout(err) {
+	if !isTimeout(err) {
+		e.timeouts = 0
+	}
+	if !refused && (!isTimeout(err) || e.isBusy(now)) {
 		e.backoff = 0
 		return false
 	}
 	e.backoff = min(max(minBackoff, 2*e.backoff), maxBackoff)
 	e.backoffUntil = now.Add(e.backoff)
 	return true
+}
+
+// countTimeout records that a call has had its time, and got no response.
+func (e *endpoint) countTimeout(now time.Time) {
+	if !e.isBusy(now) {
+		e.timeouts++
+	}
 }
 
 // isDrained reports whether e was removed and has no calls in flight, so that it can be closed.

@@ -21,6 +21,13 @@ type attempts struct {
 	inFlight map[*endpoint]bool // endpoints with an attempt in flight
 	rejected map[*endpoint]bool // endpoints that failed permanently, and are not retried
 	cause    error              // the most recent failure
+
+	isNewWork bool // the call is a new reservation, which busy nodes are spared
+	shed      int  // attempts that busy nodes have refused
+}
+
+func newAttempts() *attempts {
+	return &attempts{count: map[*endpoint]int{}, inFlight: map[*endpoint]bool{}, rejected: map[*endpoint]bool{}}
 }
 
 // attemptResult is the outcome of one attempt.
@@ -37,21 +44,22 @@ type attemptResult[T any] struct {
 //
 // The error is that of an invalid request, that of ctx, or errClosed, or it wraps errUndecided.
 func hedge[T any](
-	ctx context.Context, c *Client, timeout time.Duration,
+	ctx context.Context, c *Client, timeout timeout, tries *attempts,
 	call func(context.Context, *endpoint) (T, error), isFinal func(T) bool,
 ) (answer T, err error) {
 	c.counts.reservations.Add(1)
 	if err := ctx.Err(); err != nil {
 		return answer, err
 	}
-	callCtx, cancel := context.WithTimeout(ctx, timeout)
+	deadline := timeout.from(ctx, time.Now())
+	callCtx, cancel := c.patience.until(ctx, deadline)
 	defer cancel()
 	defer context.AfterFunc(c.ctx, cancel)()
-	tries := &attempts{map[*endpoint]int{}, map[*endpoint]bool{}, map[*endpoint]bool{}, nil}
 	results := make(chan attemptResult[T])
 	denied := false
 	retryDelay := minRetryDelay
-	hedgeDelay := c.cfg.Deadline / 2
+	slow := (c.cfg.Deadline + c.slack(time.Now())) / 2
+	hedgeDelay := slow
 	next := time.NewTimer(0)
 	defer next.Stop()
 	for {
@@ -60,9 +68,9 @@ func hedge[T any](
 			switch {
 			case c.startAttempt(tries, func(e *endpoint) {
 				start := time.Now()
-				out, err := call(callCtx, e)
+				out, err := call(c.patience.announce(callCtx, deadline), e)
 				cancelled := errors.Is(ctx.Err(), context.Canceled)
-				c.endAttempt(e, err, isTimeout(err) && !cancelled && time.Since(start) >= c.cfg.Deadline/2)
+				c.endAttempt(e, err, isTimeout(err) && !cancelled && time.Since(start) >= slow)
 				select {
 				case results <- attemptResult[T]{e, out, err}:
 				case <-callCtx.Done():
@@ -72,6 +80,8 @@ func hedge[T any](
 				hedgeDelay *= 2
 			case tries.allRejected(c):
 				return answer, fmt.Errorf("%w: %w", errUndecided, tries.cause)
+			case c.sparesAll(tries):
+				return answer, fmt.Errorf("%w: %w", errUndecided, errNodesBusy)
 			default:
 				next.Reset(retryDelay)
 				retryDelay = min(2*retryDelay, maxRetryDelay)
@@ -96,7 +106,7 @@ func hedge[T any](
 			if denied {
 				return answer, nil
 			}
-			return answer, c.timeoutError(ctx, timeout, tries.cause)
+			return answer, c.timeoutError(ctx, timeout.length, tries.cause)
 		}
 	}
 }
@@ -104,7 +114,7 @@ func hedge[T any](
 // timeoutError returns the error for a call that ended without a response. cause may be nil.
 func (c *Client) timeoutError(ctx context.Context, timeout time.Duration, cause error) error {
 	switch {
-	case ctx.Err() != nil:
+	case isDone(ctx):
 		return ctx.Err()
 	case c.ctx.Err() != nil:
 		return errClosed
@@ -122,6 +132,9 @@ func (a *attempts) record(e *endpoint, err error) error {
 	}
 	s := status.Convert(err)
 	a.cause = errors.New(s.Message())
+	if isBusyStatus(err) {
+		a.shed++
+	}
 	switch s.Code() {
 	case codes.InvalidArgument, codes.NotFound:
 		return errorFromStatus(s.Code(), s.Message())
@@ -161,7 +174,7 @@ func (c *Client) startAttempt(a *attempts, call func(e *endpoint)) bool {
 	now := time.Now()
 	for i := range c.endpoints {
 		e := c.endpoints[(c.next+i)%len(c.endpoints)]
-		if !e.ready || a.inFlight[e] || a.rejected[e] {
+		if !e.ready || a.inFlight[e] || a.rejected[e] || c.sparesLocked(e, a, now) {
 			continue
 		}
 		score := 2 * a.count[e]
@@ -193,6 +206,12 @@ func (c *Client) endAttempt(e *endpoint, err error, timedOut bool) {
 	c.logRejection(e, err, nil)
 	c.mu.Lock()
 	e.callsInFlight--
+	if isBusyStatus(err) {
+		e.busyAt = time.Now()
+	}
+	if timedOut {
+		e.countTimeout(time.Now())
+	}
 	backingOff := false
 	if timedOut || !isTimeout(err) {
 		backingOff = e.updateBackoff(time.Now(), err, false)

@@ -65,6 +65,7 @@ func (c *Client) decideLocally(ctx context.Context, req *policy.Request, d *poli
 	}
 	if ok {
 		c.counts.byLease.Add(1)
+		c.denials.record(r.hash, req, d)
 	}
 	return r, ok
 }

@@ -9,7 +9,7 @@ import (
 )
 
 // A burst is when a limit matters. If the client cannot keep up while the nodes work, it therefore
-// denies, and does not apply a Fallback that may fail open.
+// denies, and does not apply a Fallback that may fail open. If the nodes cannot keep up, the Fallback applies.
 
 var errOverloaded = errors.New("the client is overloaded")
 
@@ -27,11 +27,40 @@ func (c *Client) overloaded(policyName string) policy.Decision {
 	}
 }
 
+// A backlog is a period in which requests keep missing their deadlines behind others.
+type backlog struct{ since, last time.Time }
+
+// burstDeadlines is how long a backlog counts as a burst, in deadlines.
+const burstDeadlines = 3
+
+// isBottleneck records a request that was lost in a backlog, and reports whether the client is the cause.
+// The nodes are the cause if one is busy, or if the backlog outlasts a burst while this process has CPU to spare.
+func (c *Client) isBottleneck() bool {
+	now := time.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now.Sub(c.backlog.last)/burstDeadlines > c.cfg.Deadline {
+		c.backlog.since = now
+	}
+	c.backlog.last = now
+	if slices.ContainsFunc(c.endpoints, func(e *endpoint) bool { return e.isBusy(now) }) {
+		return false
+	}
+	return !c.isBehindLocked(now) || c.patience.slack(now) > c.cfg.Deadline
+}
+
+// isBehindLocked reports whether the current backlog has outlasted a burst.
+func (c *Client) isBehindLocked(now time.Time) bool {
+	b := &c.backlog
+	return b.last.Sub(b.since)/burstDeadlines > c.cfg.Deadline && now.Sub(b.last) < c.cfg.Deadline
+}
+
 // nodesAnswer reports whether a connected node has answered a call within the deadline.
 func (c *Client) nodesAnswer() bool {
+	now := time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return slices.ContainsFunc(c.endpoints, func(e *endpoint) bool {
-		return e.ready && time.Since(e.answeredAt) < c.cfg.Deadline
+		return e.ready && now.Sub(e.answeredAt) < c.cfg.Deadline+c.slack(now)
 	})
 }

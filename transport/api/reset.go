@@ -74,6 +74,7 @@ func (c *Client) Reset(ctx context.Context, req policy.ResetRequest) (policy.Res
 		return policy.ResetResult{}, err
 	}
 	c.endLeasesOf(&check) // first, so that what they have spent is reported and then cleared
+	defer c.denials.forgetKey(&check)
 	defer c.endLeasesOf(&check)
 	in := &drosselv1.ResetRequest{
 		Policy: key.Policy, Key: key.Key, Parts: key.Parts, Attributes: key.Attributes, Name: req.Name, Inline: req.Inline,
@@ -108,10 +109,10 @@ func (c *Client) change(ctx context.Context, verb string, call changeCall) error
 
 // sendChange asks one node at a time. It does not hedge, because a second reset would clear later usage.
 func (c *Client) sendChange(ctx context.Context, call changeCall) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, resetTimeout)
+	ctx, cancel := context.WithTimeout(ctx, resetTimeout+c.patience.slack(time.Now()))
 	defer cancel()
 	defer context.AfterFunc(c.ctx, cancel)()
-	tries := &attempts{map[*endpoint]int{}, map[*endpoint]bool{}, map[*endpoint]bool{}, nil}
+	tries := newAttempts()
 	err = errors.New("no node is connected")
 	for asked, delay := 0, minRetryDelay; asked < resetAttempts && ctx.Err() == nil; {
 		done := make(chan *endpoint, 1)

@@ -40,7 +40,10 @@ func (c *Client) waitsForOwnerLocked(pc *pendingCheck, e *endpoint, now time.Tim
 	if owner == nil || !owner.isHealthy() {
 		return false
 	}
-	maxWait := min(c.cfg.Deadline/4, pc.deadline.Sub(now)/2)
+	if owner.isBusy(now) { // a forwarded check would cost both nodes
+		return true
+	}
+	maxWait := min(c.cfg.Deadline/4, pc.deadline.due.Sub(now)/2)
 	if owner.batchesInFlight >= maxBatchesInFlight && now.Sub(owner.lastSentAt) >= maxWait {
 		return false
 	}
@@ -87,6 +90,7 @@ func (c *Client) learnOwnersLocked(e *endpoint, batch []*pendingCheck, out *dros
 	e.node = out.GetNode()
 	for i, pc := range batch {
 		switch d := out.GetResults()[i].GetDecision(); {
+		case d == nil && e.isBusy(time.Now()): // a refusal says nothing about the owner
 		case policy.DecidedBy(d.GetDecidedBy()) != policy.Owner || d.GetDegraded():
 			c.hints.setOwner(pc.hash, 0)
 		case d.GetNode() != e.node: // the check was forwarded

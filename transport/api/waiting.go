@@ -152,8 +152,11 @@ func (c *Client) waitInQueue(
 	// deadline, so the node must see only the caller's.
 	callCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer time.AfterFunc(deferred.longest+c.cfg.Deadline+waitGrace, cancel).Stop()
 	began := time.Now()
+	longest := timeout{deferred.longest + c.cfg.Deadline + waitGrace, c.timeout.maxSlack}
+	timer, stop := c.patience.until(c.ctx, longest.from(c.ctx, began))
+	defer stop()
+	defer context.AfterFunc(timer, cancel)()
 	for tried := []*endpoint(nil); ; before = time.Since(began) {
 		e, err := c.beginWaiting(deferred.from, tried)
 		if err != nil {

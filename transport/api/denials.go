@@ -1,0 +1,223 @@
+package api
+
+import (
+	"hash/maphash"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+const (
+	// maxDenialAge bounds how long a denial is repeated, because its limit may have been raised.
+	maxDenialAge = 10 * time.Minute
+	// A client remembers up to 16,384 denials.
+	denialShards    = 256
+	denialsPerShard = 64
+	// evictionSamples is the number of denials of which a full shard evicts the oldest.
+	evictionSamples = 8
+)
+
+// denialMemory remembers recent denials, so that they stay in force while no node decides. It holds only
+// hashes of keys and attributes, so their length does not matter.
+type denialMemory struct {
+	seed   maphash.Seed
+	shards [denialShards]denialShard
+}
+
+type denialShard struct {
+	count atomic.Int32 // lets most admissions skip the lock
+	mu    sync.Mutex
+	byID  map[uint64]*denial
+}
+
+type denial struct {
+	decision policy.Decision
+	at       time.Time
+	cost     int64
+	costs    map[string]int64
+	values   []uint64 // hashes of the values from which a policy may build the key
+}
+
+// isLasting reports whether d is a denial that only time ends: that of a rate, a quota, a ban or a pause.
+func isLasting(d *policy.Decision) bool {
+	switch d.DecidedBy {
+	case policy.MissingKey, policy.InvalidAPIKey, policy.Breaker, policy.Suspended:
+		return false
+	}
+	switch d.Refusal {
+	case policy.Banned, policy.Paused:
+		return true
+	case policy.BackendFull, policy.BackendFails, policy.BreakerByHand:
+		return false
+	}
+	return d.Window > 0 || d.Never
+}
+
+func (n *denial) isLive(now time.Time) bool {
+	age := now.Sub(n.at)
+	return age < maxDenialAge && (n.decision.Never || age < n.decision.RetryAfter)
+}
+
+// covers reports whether req costs at least as much as the denied request, in every unit.
+func (n *denial) covers(req *policy.Request) bool {
+	for unit, cost := range n.costs {
+		if unit != policy.Requests && req.Costs[unit] < cost {
+			return false
+		}
+	}
+	return req.RequestCount() >= n.cost
+}
+
+// locate returns the identity of req, given its hash from keyHints, and the shard for it.
+func (m *denialMemory) locate(hash uint64, req *policy.Request) (uint64, *denialShard) {
+	if l := req.Limit; l != nil {
+		hash += maphash.Comparable(m.seed, [...]int64{int64(l.Algorithm), l.Count, int64(l.Per), l.Burst})
+	}
+	return hash, &m.shards[hash%denialShards]
+}
+
+// record notes the decision of a node or a lease.
+func (m *denialMemory) record(hash uint64, req *policy.Request, d *policy.Decision) {
+	switch {
+	case d.Degraded:
+	case d.Allowed:
+		m.forget(hash, req)
+	case isLasting(d):
+		m.remember(hash, req, d)
+	}
+}
+
+func (m *denialMemory) remember(hash uint64, req *policy.Request, d *policy.Decision) {
+	now := time.Now()
+	id, s := m.locate(hash, req)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	n := s.byID[id]
+	if n == nil {
+		n = s.addLocked(id, now)
+		n.values = m.appendValues(n.values, req)
+	}
+	if n.cost != req.RequestCount() || !maps.Equal(n.costs, req.Costs) {
+		if n.isLive(now) && n.covers(req) { // the cheaper denial covers more requests
+			return
+		}
+		n.cost = req.RequestCount()
+		n.costs = maps.Clone(req.Costs)
+	}
+	n.decision = *d
+	n.at = now
+}
+
+// addLocked adds an empty denial. A full shard reuses an expired or old one.
+func (s *denialShard) addLocked(id uint64, now time.Time) *denial {
+	if s.byID == nil {
+		s.byID = make(map[uint64]*denial)
+	}
+	if len(s.byID) < denialsPerShard {
+		s.byID[id] = new(denial)
+		s.count.Add(1)
+		return s.byID[id]
+	}
+	var victim *denial
+	var victimID uint64
+	samples := 0
+	for other, n := range s.byID {
+		if victim == nil || !n.isLive(now) || n.at.Before(victim.at) {
+			victim = n
+			victimID = other
+		}
+		if samples++; samples == evictionSamples || !n.isLive(now) {
+			break
+		}
+	}
+	delete(s.byID, victimID)
+	*victim = denial{values: victim.values[:0]}
+	s.byID[id] = victim
+	return victim
+}
+
+func (m *denialMemory) appendValues(hashes []uint64, req *policy.Request) []uint64 {
+	add := func(value string) {
+		if value != "" {
+			hashes = append(hashes, maphash.String(m.seed, value))
+		}
+	}
+	add(req.Key)
+	for _, part := range req.Parts {
+		add(part)
+	}
+	for _, value := range req.Attributes {
+		add(value)
+	}
+	if req.User != nil {
+		for _, name := range senderAttributes {
+			add(req.Attribute(name))
+		}
+	}
+	return hashes
+}
+
+// recall returns the denial that covers req, if there is one.
+func (m *denialMemory) recall(hash uint64, req *policy.Request) (policy.Decision, bool) {
+	now := time.Now()
+	id, s := m.locate(hash, req)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	n := s.byID[id]
+	if n == nil || !n.isLive(now) || !n.covers(req) {
+		return policy.Decision{}, false
+	}
+	d := n.decision
+	d.Degraded = true
+	d.Waited = 0
+	d.RetryAfter = max(0, d.RetryAfter-now.Sub(n.at))
+	d.ResetAfter = max(0, d.ResetAfter-now.Sub(n.at))
+	return d, true
+}
+
+// forget ends the denial of req.
+func (m *denialMemory) forget(hash uint64, req *policy.Request) {
+	id, s := m.locate(hash, req)
+	if s.count.Load() == 0 {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.byID[id] != nil {
+		delete(s.byID, id)
+		s.count.Add(-1)
+	}
+}
+
+// forgetKey ends the denials that may be about the key of req. Only nodes know how a policy builds its key, so
+// these are all denials by its policy that have a value in common with req.
+func (m *denialMemory) forgetKey(req *policy.Request) {
+	values := m.appendValues(nil, req)
+	isShared := func(value uint64) bool { return slices.Contains(values, value) }
+	for i := range m.shards {
+		s := &m.shards[i]
+		s.mu.Lock()
+		maps.DeleteFunc(s.byID, func(_ uint64, n *denial) bool {
+			samePolicy := req.Policy == "" || req.Policy == n.decision.Policy
+			return samePolicy && (len(values) == 0 || slices.ContainsFunc(n.values, isShared))
+		})
+		s.count.Store(int32(len(s.byID)))
+		s.mu.Unlock()
+	}
+}
+
+// costsOf returns r as a request whose costs are those that are known, or else their upper bounds.
+func costsOf(r *policy.ReserveRequest) policy.Request {
+	req := r.Request
+	if len(req.Costs) == 0 {
+		req.Costs = r.Known
+	} else if len(r.Known) > 0 {
+		req.Costs = maps.Clone(req.Costs)
+		maps.Copy(req.Costs, r.Known)
+	}
+	return req
+}
