@@ -15,7 +15,7 @@ import (
 // are keys of rules.
 var counterAudit = []struct{ counters, kinds, otherwise string }{
 	{counters: "door_checks door_reservations", kinds: "listener envoy checks"},
-	{counters: "door_busy door_connections_refused", kinds: "busy"},
+	{counters: "door_busy door_connections_refused", kinds: "busy overloaded"},
 	{counters: "llm_requests", kinds: "upstream no_upstream"},
 	{counters: "llm_inexact_calls", kinds: "unsettled", otherwise: "estimates are normal, and a missing price is a gap"},
 	{counters: "strangers_refused", kinds: "peer_connections"},

@@ -64,6 +64,10 @@ var rules = map[string]rule{
 		check: "listeners", some: Warning, tolerated: trial, fact: "NAME were refused, because their callers had too many",
 		remedy: "Find the caller in the node's log. Raise --max-connections, or add nodes.",
 	},
+	"overloaded": {
+		check: "listeners", some: Warning, tolerated: trial, fact: "calls were refused, because the node was overloaded",
+		remedy: "Give the nodes more CPU, or add nodes.",
+	},
 	"peer_connections": {
 		check: "ports", some: Note, fact: "connections to the cluster's ports were refused, because too many were unauthenticated",
 		remedy: "Let only nodes reach the gossip and peer ports.",

@@ -25,7 +25,8 @@ func (o *Options) listenerGaps(ls *listeners, policies *policy.Set) []overview.G
 func (o *Options) listenerErrors(ls *listeners) []overview.ErrorCount {
 	all := append(ls.gateways.ErrorCounts(), o.access.tls.handshakes.Count("tls", ""),
 		overview.ErrorCount{Kind: "busy", Name: "connections", Failed: ls.shares.connections.Refused()},
-		overview.ErrorCount{Kind: "busy", Name: "checks", Failed: ls.shares.checks.Refused()})
+		overview.ErrorCount{Kind: "busy", Name: "checks", Failed: ls.shares.checks.Refused()},
+		overview.ErrorCount{Kind: "overloaded", Failed: ls.shares.overload.Refused()})
 	if c := ls.counts[door.LLM]; c != nil {
 		all = append(all, overview.ErrorCount{Kind: "unsettled", Failed: c.Stats().Settle.Failed})
 	}

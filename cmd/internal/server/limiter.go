@@ -11,11 +11,12 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// limiter returns the node as the named API sees it: behind tracing, access control, metrics and
-// fair shares, in that order. It returns nil if the API is disabled.
+// limiter returns the node as the named API sees it: behind tracing, access control, metrics,
+// fair shares and load shedding, in that order. It returns nil if the API is disabled.
 func (ls *listeners) limiter(name string, n *node.Node) door.Limiter {
 	if c := ls.counts[name]; c != nil {
-		return limiterWithPolicies{ls.traces.Limiter(name, access.Limiter(c.Of(ls.shares.limiter(n)), n)), n}
+		fair := ls.shares.limiter(ls.shedding(name).Limiter(n))
+		return limiterWithPolicies{ls.traces.Limiter(name, access.Limiter(c.Of(fair), n)), n}
 	}
 	return nil
 }
@@ -23,7 +24,7 @@ func (ls *listeners) limiter(name string, n *node.Node) door.Limiter {
 // reservations is like limiter, for reservations. rates enforces the rate limits of access tokens.
 func (ls *listeners) reservations(name string, r door.Reservations, rates door.Limiter) door.Reservations {
 	if c := ls.counts[name]; c != nil {
-		fair := &fairReservations{r, ls.shares.checks, &ls.shares.waiting}
+		fair := &fairReservations{ls.shedding(name).Reservations(r), ls.shares.checks, &ls.shares.waiting}
 		return ls.traces.Reservations(name, access.Reservations(c.OfReservations(fair), rates))
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/callers"
+	"github.com/drossel-dev/drossel/cmd/internal/shed"
 	"github.com/drossel-dev/drossel/transport/access"
 	"github.com/drossel-dev/drossel/transport/door"
 )
@@ -34,6 +35,7 @@ type shares struct {
 	connections, checks *callers.Pool
 	clients, admin      *callers.Gate
 	waiting             waitingShares
+	overload            *shed.Gate
 }
 
 // newShares returns the shares of a node that accepts the given number of connections. Zero selects
@@ -49,6 +51,7 @@ func newShares(connections int64, log *slog.Logger) *shares {
 		connections: callers.NewPool(connections),
 		checks:      callers.NewPool(maxChecks),
 		waiting:     newWaitingShares(connections),
+		overload:    shed.NewGate(log),
 	}
 	s.clients = callers.NewGate(s.connections, log)
 	s.admin = callers.NewGate(callers.NewPool(adminConnections), log)
@@ -65,9 +68,9 @@ func (s *shares) limitConnections(flag string, l net.Listener) net.Listener {
 }
 
 func (s *shares) metrics() []prometheus.Collector {
-	counter := func(name, help string, p *callers.Pool) prometheus.Collector {
+	counter := func(name, help string, refused func() uint64) prometheus.Collector {
 		return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help},
-			func() float64 { return float64(p.Refused()) })
+			func() float64 { return float64(refused()) })
 	}
 	return []prometheus.Collector{
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
@@ -75,9 +78,10 @@ func (s *shares) metrics() []prometheus.Collector {
 			Help: "Open client connections to this node, excluding those to --admin.",
 		}, func() float64 { return float64(s.connections.Taken()) }),
 		counter("drossel_door_connections_refused_total",
-			"Connections that were refused because their callers had too many.", s.connections),
+			"Connections that were refused because their callers had too many.", s.connections.Refused),
 		counter("drossel_door_busy_total",
-			"Calls that were refused because their callers had too many checks in flight.", s.checks),
+			"Calls that were refused because their callers had too many checks in flight, or the node was overloaded.",
+			func() uint64 { return s.checks.Refused() + s.overload.Refused() }),
 	}
 }
 
@@ -134,6 +138,7 @@ func (s *shares) hook(next door.Authenticate) door.Authenticate {
 	}
 }
 
+// Clients recognize a busy node by the words "too many checks".
 var (
 	errBusy = fmt.Errorf("%w: too many checks from this address are in flight: use another node, or send "+
 		"fewer at a time", policy.ErrUnavailable)
