@@ -8,16 +8,20 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
 // A busy node refuses some calls, and decides the others. It is not down, so the client keeps using it with
-// the full deadline, but in fewer and larger batches, and sends it no retries.
+// a longer deadline, but sends it fewer batches, little more than it takes, and no retries.
 
 const (
 	// busyMemory is how long a node counts as busy after a refusal.
 	busyMemory = 3 * time.Second
 	// maxBusySpacing is the time between two batches for a busy node. A call costs as much as dozens of checks.
-	maxBusySpacing = 75 * time.Millisecond
+	maxBusySpacing = 125 * time.Millisecond
+	// minBusyBatch is the size to which batches for a busy node may shrink.
+	minBusyBatch = 8
 )
 
 // userAgent tells nodes that this client does not take busy for down.
@@ -34,7 +38,11 @@ func isBusyStatus(err error) bool {
 
 func (e *endpoint) isBusy(now time.Time) bool { return now.Before(e.busyAt.Add(busyMemory)) }
 
-func (c *Client) busySpacing() time.Duration { return min(maxBusySpacing, c.cfg.Deadline/4) }
+func (c *Client) hasBusyNodeLocked(now time.Time) bool {
+	return slices.ContainsFunc(c.endpoints, func(e *endpoint) bool { return e.ready && e.isBusy(now) })
+}
+
+func (c *Client) busySpacing() time.Duration { return min(maxBusySpacing, c.cfg.Deadline/2) }
 
 // isSpacedLocked reports whether the next batch for e has to wait, and if so, schedules it.
 func (c *Client) isSpacedLocked(e *endpoint, now time.Time) bool {
@@ -62,16 +70,53 @@ func (pc *pendingCheck) mayTry(e *endpoint, now time.Time) bool {
 	return !slices.Contains(pc.tried, e)
 }
 
-// requeueShed is requeue for a check that e was too busy for. It gets one more attempt, at a node with room.
-func (c *Client) requeueShed(e *endpoint, pc *pendingCheck) bool {
-	now := time.Now()
+// shedLocked disposes of a check that a node is too busy for. It gets one more attempt, if a node has room.
+func (c *Client) shedLocked(pc *pendingCheck, now time.Time) {
 	isFirst := !pc.wasShed
 	pc.wasShed = true
-	c.mu.Lock()
-	e.busyAt = now
 	hasRoom := slices.ContainsFunc(c.endpoints, func(o *endpoint) bool { return o.isHealthy() && pc.mayTry(o, now) })
-	c.mu.Unlock()
-	return isFirst && hasRoom && c.requeue(e, pc)
+	if isFirst && hasRoom {
+		c.queue = append(c.queue, pc)
+	} else {
+		pc.complete(policy.Decision{}, errUndecided)
+	}
+}
+
+// shed records that e has refused a check as busy, and disposes of the check.
+func (c *Client) shed(e *endpoint, pc *pendingCheck) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e.busyAt = time.Now()
+	c.shedLocked(pc, e.busyAt)
+}
+
+// trimLocked sheds the oldest checks of a batch that exceeds what e has recently taken, because even a refusal
+// costs the node CPU. It keeps refunds and checks with Costs, which may report usage.
+func (c *Client) trimLocked(e *endpoint, batch []*pendingCheck, now time.Time) []*pendingCheck {
+	if e.busyBatch == 0 || !e.isBusy(now) {
+		return batch
+	}
+	excess := len(batch) - e.busyBatch
+	return slices.DeleteFunc(batch, func(pc *pendingCheck) bool {
+		if excess <= 0 || pc.msg.GetRefund() || len(pc.msg.GetCosts()) > 0 {
+			return false
+		}
+		excess--
+		c.shedLocked(pc, now)
+		return true
+	})
+}
+
+// adaptBatch adapts the size of batches for a busy node to the outcome of one with n checks.
+func (e *endpoint) adaptBatch(now time.Time, n int, wasTooMuch bool) {
+	switch {
+	case !e.isBusy(now):
+		e.busyBatch = 0
+	case wasTooMuch:
+		e.busyBatch = max(minBusyBatch, n*3/4)
+	case e.busyBatch > 0:
+		e.busyBatch = min(e.busyBatch+e.busyBatch/10+1, MaxBatch)
+	}
 }
 
 // sparesLocked reports whether a new reservation must not go to e, because e is busy. Reservations are not

@@ -28,9 +28,9 @@ func TestBusyNodesGetFewCallsAndNoRetries(t *testing.T) {
 		for _, n := range f.nodes {
 			calls += n.calls.Load()
 			checks += n.checks.Load()
-			n.set(admitsAfter(200 * time.Millisecond))
+			n.set(admitsAfter(400 * time.Millisecond))
 		}
-		if calls > 60 || checks > 1003 {
+		if calls > 60 || checks > 500 {
 			t.Errorf("1,000 requests became %d, in %d calls", checks, calls)
 		}
 		time.Sleep(maxBusySpacing)

@@ -130,7 +130,8 @@ func (s *denialShard) addLocked(id uint64, now time.Time) *denial {
 			victim = n
 			victimID = other
 		}
-		if samples++; samples == evictionSamples || !n.isLive(now) {
+		samples++
+		if samples == evictionSamples || !n.isLive(now) {
 			break
 		}
 	}

@@ -42,6 +42,7 @@ type endpoint struct {
 	backoffUntil    time.Time
 	timeouts        int       // consecutive calls that got no response, although they had the time
 	busyAt          time.Time // when the node last refused a call as busy
+	busyBatch       int       // most checks in a batch while the node is busy, or 0
 	sendScheduled   bool      // a timer ends the spacing of batches
 }
 

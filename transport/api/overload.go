@@ -43,7 +43,7 @@ func (c *Client) isBottleneck() bool {
 		c.backlog.since = now
 	}
 	c.backlog.last = now
-	if slices.ContainsFunc(c.endpoints, func(e *endpoint) bool { return e.isBusy(now) }) {
+	if c.hasBusyNodeLocked(now) {
 		return false
 	}
 	return !c.isBehindLocked(now) || c.patience.slack(now) > c.cfg.Deadline

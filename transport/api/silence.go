@@ -3,8 +3,10 @@ package api
 import "time"
 
 const (
-	// silentAfter is the number of consecutive timeouts after which a node is known to be silent.
+	// A node is known to be silent after silentAfter consecutive timeouts, and minSilence without an answer.
+	// An overloaded node needs about that long to report that it is busy.
 	silentAfter = 2
+	minSilence  = 3 * time.Second
 	// A probe is followed by a pause of probePause times its timeout, within these bounds. So even a single
 	// worker spends little of its time on probes.
 	probePause    = 12
@@ -27,7 +29,7 @@ func (c *Client) skipsWaitLocked(now time.Time) bool {
 	canProbe := false
 	for _, e := range c.endpoints {
 		switch {
-		case e.ready && e.timeouts < silentAfter:
+		case e.ready && (e.timeouts < silentAfter || now.Sub(e.answeredAt) < minSilence):
 			return false
 		case e.ready:
 			canProbe = canProbe || e.batchesInFlight == 0

@@ -47,11 +47,13 @@ func (c *controller) observe(s sample) {
 	case c.limit == 0 && (!s.isOverloaded() || s.isDraining()):
 		c.strain = max(0, c.strain-window/4) // callers that time out back off, so an overload comes in waves
 	case c.limit == 0:
-		if c.strain += window; c.strain >= onset {
+		c.strain += window
+		if c.strain >= onset {
 			c.limit = max(minLimit, s.peak/2)
 		}
-	case s.isOverloaded():
-		c.limit = max(minLimit, min(c.limit, s.peak)*3/4)
+	case s.isOverloaded() && 2*s.late > s.finished:
+		c.limit = max(minLimit, min(c.limit, s.peak)*4/5)
+	case s.isOverloaded(): // a single pause, as for garbage collection, makes that many late
 	case s.refused > 0 && s.starved:
 		c.limit += c.limit / 10
 	case s.refused > 0:

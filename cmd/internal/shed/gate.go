@@ -16,8 +16,8 @@ const (
 	lateMargin = 10 * time.Millisecond
 	lateAfter  = 2 * time.Second
 	// While there is a limit, an answer is also late after target, which leaves time for the rest of a
-	// caller's 300 ms.
-	target = 200 * time.Millisecond
+	// caller's 300 ms. A caller that announces a longer deadline gets up to twice that.
+	target = 250 * time.Millisecond
 	// tick is how often the wait for the CPU is sampled.
 	tick = 25 * time.Millisecond
 )
@@ -88,13 +88,18 @@ func (g *Gate) leave(ctx context.Context, n int, began time.Duration) {
 }
 
 func (g *Gate) isLate(ctx context.Context, began, now time.Duration) bool {
-	if now-began > target && g.limit.Load() > 0 {
-		return true
+	allowed := target
+	if deadline, ok := ctx.Deadline(); ok {
+		end := deadline.Sub(g.origin)
+		if end-now < lateMargin {
+			return true
+		}
+		allowed = min(max(target, (end-began)/4*3), 2*target)
 	}
-	if deadline, ok := ctx.Deadline(); ok && deadline.Sub(g.origin)-now < lateMargin {
-		return true
+	if g.limit.Load() == 0 {
+		allowed = lateAfter
 	}
-	return now-began > lateAfter || ctx.Err() != nil
+	return now-began > allowed || ctx.Err() != nil
 }
 
 // Run adapts the limit until ctx is done. It sleeps while there are few checks.

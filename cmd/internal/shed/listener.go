@@ -32,7 +32,8 @@ func (c *stormControl) observe(s sample, accepted int64) {
 	}
 	switch {
 	case c.budget == 0 && s.starved && accepted >= stormAccepts && 2*s.abandoned > s.finished:
-		if c.strain += window; c.strain >= onset {
+		c.strain += window
+		if c.strain >= onset {
 			c.budget = max(minAccepts, accepted/8)
 		}
 	case c.budget == 0:
