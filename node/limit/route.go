@@ -80,7 +80,8 @@ func (c *routeChecker) Check(ctx context.Context, req Request) (Decision, error)
 		req.Limit = c.limit
 	}
 	d, err := c.limiter.backend.Check(ctx, req)
-	if d.Degraded && c.failClosed { // an inline limit has no on_unreachable
+	isRemembered := !d.Allowed && d.DecidedBy != policy.Local && d.DecidedBy != policy.Timeout // by a remote client
+	if d.Degraded && c.failClosed && !isRemembered { // an inline limit has no on_unreachable
 		d = Decision{Degraded: true, DecidedBy: policy.Timeout, RetryAfter: time.Second, Policy: d.Policy}
 	}
 	return d, err
