@@ -42,6 +42,15 @@ func (g cgroup) add(pid int) { g.write("cgroup.procs", pid) }
 // limit sets the quota, in thousandths of a core. The period is 100 ms.
 func (g cgroup) limit(millicores int) { g.write(g.quotaFile, 100*millicores) }
 
+// prefer lets the group use its whole quota, even if other processes want the CPU.
+func (g cgroup) prefer() {
+	if g.quotaFile == "cpu.max" {
+		g.write("cpu.weight", 2000)
+	} else {
+		g.write("cpu.shares", 20000)
+	}
+}
+
 func (g cgroup) write(file string, value int) {
 	if err := os.WriteFile(filepath.Join(g.dir, file), fmt.Append(nil, value), 0); err != nil {
 		g.t.Fatal(err)

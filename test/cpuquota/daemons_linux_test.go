@@ -1,0 +1,247 @@
+package cpuquota
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
+	"github.com/drossel-dev/drossel/transport/api"
+)
+
+var daemonProgram = flag.String("daemon", "", "the drossel `program` to overload; by default it is built")
+
+const daemonPolicies = `version: 1
+policies:
+  rate: {key: [user], limits: {requests: 100/min}}
+  spent: {key: [user], limits: {requests: 1/h}}
+`
+
+// newDaemons starts a cluster of daemons, and returns their IP addresses.
+func newDaemons(t *testing.T, s setup) (ips []string) {
+	if !*isolated {
+		t.Skip("needs -quotas")
+	}
+	f := &fleet{setup: s, t: t, dir: t.TempDir()}
+	f.run("ip", "link", "set", "lo", "up")
+	program := *daemonProgram
+	if program == "" {
+		program = filepath.Join(f.dir, "drossel")
+		f.run("go", "build", "-o", program, "../../cmd/drossel")
+	}
+	if err := os.WriteFile(filepath.Join(f.dir, "limits.yaml"), []byte(daemonPolicies), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for i := range s.size {
+		ips = append(ips, fmt.Sprint("127.0.2.", i+1))
+	}
+	var groups []cgroup
+	for _, ip := range ips {
+		group := newCgroup(t)
+		p := f.spawn(program, "serve", "--name", ip, "--policy", "limits.yaml", "--gossip", ip+":7946",
+			"--join", strings.Join(withPort(ips, "7946"), ","), "--grpc", ip+":7070", "--http", ip+":7080")
+		group.prefer()
+		group.add(p.Process.Pid)
+		groups = append(groups, group)
+	}
+	for _, ip := range ips {
+		f.await(ip, func() bool {
+			resp, err := http.Get("http://" + ip + ":7080/readyz")
+			return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
+		})
+	}
+	<-time.After(3 * time.Second)
+	for _, group := range groups {
+		group.limit(s.millicores)
+	}
+	return ips
+}
+
+func withPort(ips []string, port string) (addrs []string) {
+	for _, ip := range ips {
+		addrs = append(addrs, ip+":"+port)
+	}
+	return addrs
+}
+
+func newClients(t *testing.T, ips []string, n int) (clients []*api.Client) {
+	for range n {
+		c := must(api.Dial(api.ClientConfig{Endpoints: withPort(ips, "7070"), Logger: slog.New(slog.DiscardHandler)}))
+		t.Cleanup(func() { c.Close() })
+		clients = append(clients, c)
+	}
+	return clients
+}
+
+// A tally counts the outcomes of checks.
+type tally struct {
+	sent, exact, local, turnedAway atomic.Int64
+	others                         atomic.Int64 // exact, and not for the exhausted customer
+	spentSent, spentAdmitted       atomic.Int64 // of the exhausted customer
+}
+
+func (n *tally) add(req policy.Request, d policy.Decision) {
+	n.sent.Add(1)
+	switch {
+	case d.Refusal == policy.ClientOverloaded:
+		n.turnedAway.Add(1)
+	case !d.Degraded:
+		n.exact.Add(1)
+		if req.Policy != "spent" {
+			n.others.Add(1)
+		}
+	case d.DecidedBy == policy.Local:
+		n.local.Add(1)
+	}
+	if req.Policy == "spent" {
+		n.spentSent.Add(1)
+		if d.Allowed {
+			n.spentAdmitted.Add(1)
+		}
+	}
+}
+
+// offer sends checks at a fixed rate, however slow the answers are. Every tenth is the exhausted customer's.
+func offer(t *testing.T, clients []*api.Client, perSecond, seconds int) *tally {
+	random := machine.Rand(t, uint64(perSecond))
+	n := new(tally)
+	var wg sync.WaitGroup
+	began := time.Now()
+	for i := 0; i < perSecond*seconds; {
+		<-time.After(10 * time.Millisecond)
+		batches := make([][]policy.Request, len(clients))
+		for due := min(int(time.Since(began).Seconds()*float64(perSecond)), perSecond*seconds); i < due; i++ {
+			req := policy.Request{Policy: "rate", Key: strconv.Itoa(random.IntN(100_000))}
+			if i%10 == 0 {
+				req = policy.Request{Policy: "spent", Key: "ann"}
+			}
+			c := random.IntN(len(clients))
+			batches[c] = append(batches[c], req)
+		}
+		for c, batch := range batches {
+			wg.Go(func() {
+				for j, r := range clients[c].CheckBatch(context.Background(), batch) {
+					n.add(batch[j], must(r.Decision, r.Err))
+				}
+			})
+		}
+	}
+	wg.Wait()
+	s := int64(seconds)
+	t.Logf("%d/s offered: %d/s exact (%d/s for others), %d/s by local shares, %d/s turned away; "+
+		"exhausted customer: %d of %d admitted",
+		perSecond, n.exact.Load()/s, n.others.Load()/s, n.local.Load()/s, n.turnedAway.Load()/s,
+		n.spentAdmitted.Load(), n.spentSent.Load())
+	return n
+}
+
+// capacityOf raises the rate until a quarter of it is not decided, and returns the most decisions per second.
+func capacityOf(rate int, decided func(rate int) int) (capacity int) {
+	for ; ; rate += rate / 2 {
+		n := decided(rate)
+		capacity = max(capacity, n)
+		if 4*n < 3*rate {
+			return capacity
+		}
+	}
+}
+
+var lossMetrics = regexp.MustCompile(`(?m)^drossel_ownership_(mints|renewals)_total.*$`)
+
+// losses returns the metrics that change when a daemon loses its place in the cluster.
+func losses(t *testing.T, ips []string) (all string) {
+	for _, ip := range ips {
+		resp := must(http.Get("http://" + ip + ":7080/metrics"))
+		lines := lossMetrics.FindAllString(string(must(io.ReadAll(resp.Body))), -1)
+		resp.Body.Close()
+		if len(lines) == 0 {
+			t.Fatalf("%s has no metrics of ownership", ip)
+		}
+		all += fmt.Sprintln(ip, lines)
+	}
+	return all
+}
+
+func TestOverloadedDaemons(t *testing.T) {
+	ips := newDaemons(t, setup{size: 3, millicores: 100})
+	clients := newClients(t, ips, 20)
+	before := losses(t, ips)
+	offer(t, clients, 1000, 1)
+	capacity := capacityOf(6000, func(rate int) int { return int(offer(t, clients, rate, 2).exact.Load()) / 2 })
+
+	const seconds = 10
+	n := offer(t, clients, 5*capacity, seconds)
+	kept := 100 * int(n.exact.Load()) / seconds / capacity
+	t.Logf("at five times their capacity of %d/s, the daemons keep %d %% of it", capacity, kept)
+	if kept < 70 {
+		t.Error("want at least 70 %")
+	}
+	if 100*n.spentAdmitted.Load() >= n.spentSent.Load() {
+		t.Error("want less than 1 % of the exhausted customer's requests admitted")
+	}
+	if 100*n.turnedAway.Load() >= n.sent.Load() {
+		t.Error("want less than 1 % turned away by clients that fail open")
+	}
+	if after := losses(t, ips); after != before {
+		t.Errorf("a daemon has lost its place. Before:\n%sAfter:\n%s", before, after)
+	}
+}
+
+// offerOverHTTP is offer for a caller that, like a gateway, opens a connection whenever it has no idle one. It
+// returns the answers in time per second.
+func offerOverHTTP(t *testing.T, client *http.Client, ips []string, perSecond, seconds int) int {
+	var decided atomic.Int64
+	var wg sync.WaitGroup
+	began := time.Now()
+	for i := range perSecond * seconds {
+		<-time.After(time.Duration(i)*time.Second/time.Duration(perSecond) - time.Since(began))
+		wg.Go(func() {
+			body := strings.NewReader(fmt.Sprintf(`{"policy": "rate", "key": "%d"}`, i))
+			resp, err := client.Post("http://"+ips[i%len(ips)]+":7080/v1/check", "application/json", body)
+			if err != nil {
+				return
+			}
+			defer resp.Body.Close()
+			if _, err := io.Copy(io.Discard, resp.Body); err == nil && resp.StatusCode == http.StatusOK {
+				decided.Add(1)
+			}
+		})
+	}
+	wg.Wait()
+	rate := int(decided.Load()) / seconds
+	t.Logf("%d/s offered: %d/s decided", perSecond, rate)
+	return rate
+}
+
+func TestConnectionStorm(t *testing.T) {
+	const timeout = 300 * time.Millisecond
+	ips := newDaemons(t, setup{size: 3, millicores: 50})
+	before := losses(t, ips)
+	client := &http.Client{Timeout: timeout, Transport: &http.Transport{
+		MaxIdleConnsPerHost: 1000, DialContext: (&net.Dialer{Timeout: timeout}).DialContext,
+	}}
+	capacity := capacityOf(450, func(rate int) int { return offerOverHTTP(t, client, ips, rate, 2) })
+	offerOverHTTP(t, client, ips, 5*capacity, 9)
+	kept := 100 * offerOverHTTP(t, client, ips, 5*capacity, 5) / capacity
+	t.Logf("at five times their capacity of %d/s, the daemons keep %d %% of it", capacity, kept)
+	if kept < 25 {
+		t.Error("want at least 25 %")
+	}
+	if after := losses(t, ips); after != before {
+		t.Errorf("a daemon has lost its place. Before:\n%sAfter:\n%s", before, after)
+	}
+}
