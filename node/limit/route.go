@@ -81,7 +81,7 @@ func (c *routeChecker) Check(ctx context.Context, req Request) (Decision, error)
 	}
 	d, err := c.limiter.backend.Check(ctx, req)
 	isRemembered := !d.Allowed && d.DecidedBy != policy.Local && d.DecidedBy != policy.Timeout // by a remote client
-	if d.Degraded && c.failClosed && !isRemembered { // an inline limit has no on_unreachable
+	if d.Degraded && c.failClosed && !isRemembered {                                           // an inline limit has no on_unreachable
 		d = Decision{Degraded: true, DecidedBy: policy.Timeout, RetryAfter: time.Second, Policy: d.Policy}
 	}
 	return d, err

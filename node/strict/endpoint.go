@@ -12,6 +12,7 @@ import (
 	"github.com/sony/gobreaker/v2"
 
 	"github.com/drossel-dev/drossel/bucket/redis"
+	"github.com/drossel-dev/drossel/node/internal/base/pace"
 )
 
 // An endpoint is the target of one URL: a single server, a cluster, or a master found through
@@ -110,7 +111,7 @@ func (e *endpoint) runDetached(
 	go func() { // ends at the latest when the client is closed
 		defer cancel()
 		r, err := do(callCtx, deadline)
-		if a.Patience > 0 && c != nil && !errors.Is(err, ErrUnavailable) {
+		if a.Patience > 0 && c != nil && !errors.Is(err, ErrUnavailable) && !isOwnDelay(err) {
 			e.silence.record(*c, a, errors.Is(err, context.DeadlineExceeded))
 		}
 		done <- result{r, err}
@@ -141,6 +142,9 @@ func (e *endpoint) ask(
 		if a.Hasty && a.Patience == 0 && errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errReplicas) {
 			err = context.Canceled // not the server's fault, so the breaker ignores it
 		}
+		if isOwnDelay(err) { // or each burst of load would open the breaker
+			err = context.Canceled
+		}
 		if err != nil && !errors.Is(err, context.Canceled) {
 			e.noteFailure(c, err)
 		}
@@ -162,6 +166,11 @@ func (e *endpoint) ask(
 		return r, err
 	}
 	return a.Read(reply)
+}
+
+// isOwnDelay reports whether err is a timeout while this process is short of CPU. The reply may just be unread.
+func isOwnDelay(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) && pace.SlackNow() > 0
 }
 
 func (e *endpoint) close() {

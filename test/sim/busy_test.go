@@ -9,17 +9,20 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/bucket/redis"
 	"github.com/drossel-dev/drossel/node"
 )
 
 const busyYAML = `
 version: 1
-api_keys: {required: true, except: [login, credits, pair]}
+api_keys: {required: true, except: [login, credits, pair, slots]}
 policies:
   login: {key: [user], limits: {requests: 5/h}, on_unreachable: deny}
   credits: {key: [tenant], limits: {requests: {credits: 1000000}}}
   pair: {key: [user], limits: {requests: 5/h}, on_unreachable: deny, with: [credits]}
+  slots: {key: [user], limits: {in_flight: 1}, on_unreachable: deny}
   keyed: {key: [user], limits: {requests: 5/h}, on_unreachable: deny}
 `
 
@@ -279,6 +282,71 @@ func TestBusyNodesRememberLeases(t *testing.T) {
 			took := time.Since(began)
 			if left := f.get("n3").Stats().Ownership.Authority; left > 0 || (took > 16*time.Second) != (lag > 0) {
 				t.Errorf("lag %v: they decide after %v, and n3 for another %v", lag, took, left)
+			}
+		})
+	}
+}
+
+func TestBusyNodesKeepSlots(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newBusyFleet(t, 3, ms/10, nil)
+		f.setLag(1500 * ms)
+		time.Sleep(5 * time.Second)
+		var wg sync.WaitGroup
+		for i := range 20 {
+			wg.Go(func() {
+				req := policy.ReserveRequest{Request: policy.Request{Policy: "slots", Key: fmt.Sprint(i)}, Begin: true, Life: time.Minute}
+				first, err := f.get("n1").Reserve(t.Context(), req)
+				if err != nil || !first.Allowed {
+					t.Errorf("key %d: %+v, %v", i, first, err)
+					return
+				}
+				select {
+				case <-first.Lost:
+					t.Errorf("key %d has lost its slot", i)
+				case <-time.After(25 * time.Second):
+				}
+				if second, _ := f.get("n2").Reserve(t.Context(), req); second.Allowed {
+					t.Errorf("key %d has two slots", i)
+				}
+			})
+		}
+		wg.Wait()
+	})
+}
+
+// A lateRedis admits every request at once, but its reply has to wait in the run queue of the caller.
+type lateRedis struct{ lag time.Duration }
+
+func (r lateRedis) Ask(ctx context.Context, a *redis.Ask) (redis.Reply, error) {
+	ctx, cancel := context.WithTimeout(ctx, a.Patience)
+	defer cancel()
+	select {
+	case <-time.After(r.lag):
+		return redis.Reply{Decision: bucket.Decision{Allowed: true}}, nil
+	case <-ctx.Done():
+		return redis.Reply{}, ctx.Err()
+	}
+}
+
+func TestBusyNodeWaitsForRedis(t *testing.T) {
+	set, err := policy.Parse("limits.yaml", []byte(busyYAML+
+		"  strict: {key: [user], limits: {requests: 5/h}, consistency: strict, on_unreachable: deny}\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, deadline := range []time.Duration{0, 250 * ms} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newBusyFleet(t, 1, 0, func(cfg *node.Config) {
+				cfg.Policies = set
+				cfg.Strict = lateRedis{time.Second}
+				cfg.StrictDeadline = deadline
+			})
+			f.setLag(time.Second)
+			time.Sleep(time.Second)
+			d, err := f.get("n1").Check(t.Context(), policy.Request{Policy: "strict", Attributes: map[string]string{"api_key": "key1"}})
+			if err != nil || d.Allowed != (deadline == 0) {
+				t.Errorf("StrictDeadline %v: %+v, %v", deadline, d, err)
 			}
 		})
 	}

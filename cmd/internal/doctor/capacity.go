@@ -1,6 +1,9 @@
 package doctor
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // checkCapacity reports incomplete replicas, tables without room or headroom, and failing disks.
 func (f *findings) checkCapacity(m member) {
@@ -42,5 +45,18 @@ func (f *findings) checkCapacity(m member) {
 	} else if c.WritesFail {
 		f.add(Problem, "disk", m.ID, "Durable limits cannot be written, and are lost if all nodes that have them stop.",
 			"Free some space, or replace the disk. The node's log has the error.")
+	}
+}
+
+// doubtProbes qualifies the findings about ports and seeds while a node is short of CPU, because it then
+// misses probes although the network works.
+func (f *findings) doubtProbes(answering []member) {
+	if !slices.ContainsFunc(answering, func(m member) bool { return m.Status.Capacity.ShortOfCPU }) {
+		return
+	}
+	for i := range f.all {
+		if x := &f.all[i]; x.Check == "ports" || x.Check == "seeds" {
+			x.Remedy = "Nodes that are short of CPU can miss probes, so fix that first. If this remains: " + x.Remedy
+		}
 	}
 }

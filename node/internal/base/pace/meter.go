@@ -36,6 +36,14 @@ func (m *Meter) SetScheduler(yield func()) {
 	m.yield = yield
 }
 
+// SlackNow waits for the CPU once, and returns the slack that this wait calls for. It tells code without a Meter
+// whether its own process may have caused a timeout.
+func SlackNow() time.Duration {
+	began := time.Now()
+	runtime.Gosched()
+	return min(slackLags*time.Since(began), MaxSlack).Truncate(Step)
+}
+
 // A Reading is the state of a Meter.
 type Reading struct {
 	Lag     time.Duration // the latest wait, which may not have ended

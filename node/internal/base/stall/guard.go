@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/node/internal/base/clock"
+	"github.com/drossel-dev/drossel/node/internal/base/pace"
 )
 
 // ErrHung is the error of an operation that was abandoned, or was not started because the disk hangs.
@@ -20,6 +21,9 @@ const (
 	probeInterval = time.Second
 	probeName     = "probe"
 )
+
+// slackNow is replaced by tests.
+var slackNow = pace.SlackNow
 
 // A Guard bounds the operations on one directory. Set its fields before the first use. It is safe for
 // concurrent use.
@@ -36,11 +40,17 @@ type Guard struct {
 // Hangs reports whether an abandoned operation has yet to return.
 func (g *Guard) Hangs() bool { return g.abandoned.Load() > 0 }
 
-// Do runs a small operation, and abandons it after Timeout. The operation continues in that case, so it
-// must share no unsynchronized state with the caller. undo, unless it is nil, is called when an abandoned
-// operation has succeeded after all.
+// Do runs a small operation, and abandons it after Timeout, or later in a busy process. The operation
+// continues in that case, so it must share no unsynchronized state with the caller. undo, unless it is nil, is
+// called when an abandoned operation has succeeded after all.
 func (g *Guard) Do(op func() error, undo func()) error {
-	return g.run(g.Timeout, func() bool { return true }, op, undo)
+	start := time.Now()
+	var slack time.Duration
+	return g.run(g.Timeout, func() bool {
+		overdue := time.Since(start) - g.Timeout
+		slack = max(slack, slackNow()) // the operation may only be waiting for the CPU
+		return overdue >= slack
+	}, op, undo)
 }
 
 // DoLong is Do for an operation that may be slow on a working disk. It is abandoned when a probe or another

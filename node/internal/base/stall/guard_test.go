@@ -83,3 +83,21 @@ func TestWatchLeavesNoFile(t *testing.T) {
 		}
 	})
 }
+
+func TestBusyProcessWaitsLonger(t *testing.T) {
+	defer func(original func() time.Duration) { slackNow = original }(slackNow)
+	slackNow = func() time.Duration { return 2 * time.Second }
+	for takes, want := range map[time.Duration]error{2500 * time.Millisecond: nil, 3500 * time.Millisecond: ErrHung} {
+		synctest.Test(t, func(t *testing.T) {
+			g := Guard{Timeout: time.Second}
+			err := g.Do(func() error {
+				time.Sleep(takes)
+				return nil
+			}, nil)
+			if !errors.Is(err, want) {
+				t.Errorf("a write of %v: got %v, want %v", takes, err, want)
+			}
+			time.Sleep(takes)
+		})
+	}
+}

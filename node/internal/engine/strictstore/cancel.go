@@ -80,7 +80,7 @@ func (c *Central) cancelAll(ctx context.Context) {
 
 // cancel reports false if it has to be retried.
 func (c *Central) cancel(ctx context.Context, u *Unanswered) bool {
-	ctx, stop := context.WithTimeout(ctx, requestTimeout)
+	ctx, stop := context.WithTimeout(ctx, c.timeout(requestTimeout))
 	defer stop()
 	id := u.shard.id
 	age := c.clock.Now() - u.sent
