@@ -13,6 +13,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/redis"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/transport/web"
 )
 
 const busyYAML = `
@@ -168,14 +169,18 @@ func TestBusyNodesKeepDeciding(t *testing.T) {
 }
 
 func TestBusyNodesKeepExplicitDeadlines(t *testing.T) {
-	for _, c := range []struct{ operator, caller time.Duration }{{250 * ms, time.Minute}, {0, 250 * ms}} {
+	overHTTP := web.Server(nil, nil).BaseContext(nil)
+	for _, c := range []struct {
+		parent           context.Context
+		operator, caller time.Duration
+	}{{context.Background(), 250 * ms, time.Minute}, {context.Background(), 0, 250 * ms}, {overHTTP, 0, time.Minute}} {
 		synctest.Test(t, func(t *testing.T) {
 			f := newBusyFleet(t, 3, 0, func(cfg *node.Config) { cfg.Deadline = c.operator })
 			f.setLag(time.Second)
 			var longest time.Duration
 			for i := range 30 {
 				began := time.Now()
-				ctx, cancel := context.WithTimeout(t.Context(), c.caller)
+				ctx, cancel := context.WithTimeout(c.parent, c.caller)
 				_, err := f.get("n1").Check(ctx, policy.Request{Policy: "login", Key: fmt.Sprint(i)})
 				cancel()
 				if err != nil {

@@ -1,9 +1,13 @@
 package web
 
 import (
+	"context"
 	"log/slog"
+	"net"
 	"net/http"
 	"time"
+
+	"github.com/drossel-dev/drossel/transport/lag"
 )
 
 // writeTimeout is the time allowed for a response, not counting any wait for a pacer or in a queue.
@@ -13,6 +17,9 @@ const writeTimeout = 30 * time.Second
 // for the headers, 15 s for the request, 30 s for the response plus any time spent queueing, 2 min
 // idle, and 64 KiB of headers. Errors from net/http go to log at level Warn; a nil log discards
 // them. The caller sets Addr or supplies a listener.
+//
+// The default deadline of its checks does not grow while nodes are busy. Gateways and clients would give up
+// first, and admit requests that on_unreachable denies.
 func Server(h http.Handler, log *slog.Logger) *http.Server {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
@@ -25,6 +32,7 @@ func Server(h http.Handler, log *slog.Logger) *http.Server {
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    64 << 10,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelWarn),
+		BaseContext:       func(net.Listener) context.Context { return lag.WithFixedTimeouts(context.Background()) },
 	}
 }
 

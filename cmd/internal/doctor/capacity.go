@@ -11,7 +11,7 @@ func (f *findings) checkCapacity(m member) {
 	c := m.Status.Capacity
 	if c.ShortOfCPU {
 		f.add(Warning, "latency", m.ID,
-			"The node is short of CPU, so checks take longer, and a failover may take up to 16 s.",
+			"The node is short of CPU, so checks and failovers take longer.",
 			"Raise or remove its CPU limit, or add nodes. While the other nodes are quick, they take over its keys.")
 	}
 	if c.ReplicasBehind > 0 {

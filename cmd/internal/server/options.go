@@ -139,7 +139,7 @@ func (o *Options) AddFlags(cmd *cobra.Command) {
 	flags.DurationVar(&o.drainTimeout, "drain-timeout", 10*time.Second,
 		"how long handing over keys may stall after SIGTERM, and how long requests may then take to finish")
 	flags.DurationVar(&o.node.Deadline, "deadline", 250*time.Millisecond,
-		"how long a check waits for another node before the fallback decides; only the default grows while nodes are busy")
+		"how long a check waits for another node before the fallback decides; if unset, it adapts to load, except for HTTP callers")
 	flags.DurationVar(&o.node.StrictDeadline, "strict-deadline", 0,
 		"how long a check of a strict limit waits for Redis, and then for its fallback (default: --deadline if "+
 			"set, else 250ms)")

@@ -3,6 +3,8 @@ package cluster
 import (
 	"context"
 	"time"
+
+	"github.com/drossel-dev/drossel/transport/lag"
 )
 
 // Default timeouts grow while nodes wait for their CPUs, so that a busy cluster answers late instead of failing.
@@ -31,10 +33,10 @@ func (c *Cluster) GatherPatience() time.Duration { return min(c.Patience(), maxG
 // Prolonged returns the current deadline of a wait for an owner that began at the given time. It is later than
 // the original one if the cluster has become busy since.
 func (c *Cluster) Prolonged(ctx context.Context, began time.Duration) (until time.Duration) {
-	if !c.IsBusy() {
+	if !c.IsBusy() || lag.HasFixedTimeouts(ctx) {
 		return began
 	}
-	return min(began+c.OwnerTimeout(c.Elapsed()), c.CallerUntil(ctx))
+	return min(began+c.OwnerTimeout(ctx, c.Elapsed()), c.CallerUntil(ctx))
 }
 
 // LookUp calls read with a timeout. If that expires while the cluster becomes busy, it calls read again with
@@ -59,19 +61,26 @@ func (c *Cluster) LookUp(ctx context.Context, timeout time.Duration, read func(c
 func (c *Cluster) IsBusy() bool { return c.AdaptDeadline && c.Patience() > 0 }
 
 // OwnerTimeout returns how long a check that begins at now waits for an owner.
-func (c *Cluster) OwnerTimeout(now time.Duration) time.Duration {
+func (c *Cluster) OwnerTimeout(ctx context.Context, now time.Duration) time.Duration {
 	if !c.AdaptDeadline {
 		return c.Deadline
 	}
-	return c.Deadline + c.patienceAt(now)
+	return extend(ctx, c.Deadline, c.patienceAt(now))
 }
 
 // StrictTimeout is OwnerTimeout for a check that Redis decides.
-func (c *Cluster) StrictTimeout(now time.Duration) time.Duration {
+func (c *Cluster) StrictTimeout(ctx context.Context, now time.Duration) time.Duration {
 	if !c.AdaptStrictDeadline {
 		return c.StrictDeadline
 	}
-	return c.StrictDeadline + c.Lag.Slack(now)
+	return extend(ctx, c.StrictDeadline, c.Lag.Slack(now))
+}
+
+func extend(ctx context.Context, timeout, slack time.Duration) time.Duration {
+	if slack == 0 || lag.HasFixedTimeouts(ctx) {
+		return timeout
+	}
+	return timeout + slack
 }
 
 // WithTimeout is context.WithTimeout for calls to peers. It adds the current patience to the timeout.

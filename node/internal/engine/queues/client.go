@@ -109,7 +109,7 @@ func (c *Client) awaitReply(
 	defer timer.Stop()
 	var (
 		waitEnds      = max(until, c.cl.Elapsed())
-		replyDeadline = min(waitEnds+c.cl.OwnerTimeout(c.cl.Elapsed()), max(waitEnds, c.cl.CallerUntil(ctx)))
+		replyDeadline = min(waitEnds+c.cl.OwnerTimeout(ctx, c.cl.Elapsed()), max(waitEnds, c.cl.CallerUntil(ctx)))
 		ownerDeadline = c.cl.Elapsed() + takeoverTimeout // applies while there is no owner
 		sentTo        link
 		sentAt        time.Duration
