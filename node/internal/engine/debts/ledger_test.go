@@ -15,8 +15,10 @@ import (
 	"github.com/drossel-dev/drossel/transport"
 )
 
-// dynamic stands in for the ownership protocol, which a Ledger never asks.
+// dynamic stands in for the ownership protocol, which a Ledger asks only for its patience.
 type dynamic struct{ cluster.Ownership }
+
+func (dynamic) Patience() time.Duration { return 0 }
 
 func newLedger(t *testing.T) (*Ledger, *table.Group) {
 	t.Helper()
