@@ -98,7 +98,7 @@ export class StandingDenials {
 }
 
 function routeOf({ http }: Body): string {
-  return JSON.stringify([http?.method, http?.host, http?.path, http?.ip]);
+  return JSON.stringify([http?.method, http?.host, http?.path?.split("?", 1)[0], http?.ip]);
 }
 
 function costsOf({ cost, costs, known }: Body): Amounts {
