@@ -186,12 +186,13 @@ func (c *oldCluster) resume(program command, i int, version float64) {
 	}
 }
 
-// checksums lists the files below dir with their hashes.
+// checksums lists the files below dir with their hashes. It omits the addresses of members, which a node stores while
+// it looks for its cluster. They are only hints, and releases before 0.6 never read them.
 func checksums(t *testing.T, dir string) string {
 	t.Helper()
 	var list strings.Builder
 	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
+		if err != nil || entry.IsDir() || entry.Name() == "gossip-addresses" {
 			return err
 		}
 		content, err := os.ReadFile(path)

@@ -27,7 +27,7 @@ type Membership interface {
 }
 
 // NeedsPreflight reports whether the store holds data below cluster.Oldest. Its cluster may still be
-// running, so the node must write nothing before Preflight has passed.
+// running, so the node must write nothing that older releases read before Preflight has passed.
 func (m *Manager) NeedsPreflight() bool { return m.oldData }
 
 // Preflight returns an error that names the steps to take if the node's cluster is too old to join. Call it
