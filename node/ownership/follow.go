@@ -72,20 +72,20 @@ func (m machineSeat) Follow(now bucket.Instant, since seat.Cursor, r seat.Routes
 	if m.joined || m.seat.steppingDown || m.superseded || !since.Equal(m.informed.Cursor) {
 		return false
 	}
+	var claims []Held
 	if r.Changes != nil {
 		msg, err := Decode(r.Changes)
 		changes, ok := msg.(*Memory)
-		if err != nil || !ok || !m.followList(now, changes.List, r.Quorum) || m.Line() != r.Lineage {
+		if err != nil || !ok || !m.followList(now, changes.List, r.Quorum) {
 			return false
 		}
-		for _, h := range changes.Claims {
-			m.learnClaim(now, h.Partition, h.Claim)
-		}
+		claims = changes.Claims
 	}
 	// A node without a quorum may be the one that is cut off, so its view does not replace that of a quorum.
 	if m.list.Empty() || m.joined || m.Line() != r.Lineage || (!r.Quorum && m.followsQuorum(now)) {
 		return false
 	}
+	m.followClaims(now, r.Node, claims)
 	if r.List != m.list.digest && !r.Quorum { // a roll call needs equal lists
 		m.send(r.Node, &ListIs{m.list})
 	}
@@ -104,6 +104,22 @@ func (m machineSeat) Follow(now bucket.Instant, since seat.Cursor, r seat.Routes
 	}
 	m.step(now)
 	return true
+}
+
+// followClaims adopts the claims of an informant. Those of a member replace even higher ones at a guest: if no
+// member knows a failed owner's claim, its heir may get a lower one, and the guest would never route to the heir.
+func (m *Machine) followClaims(now bucket.Instant, informant string, claims []Held) {
+	replaces := m.isGuest() && m.list.Has(informant)
+	for _, h := range claims {
+		m.learnClaim(now, h.Partition, h.Claim)
+		if !replaces || !m.inRange(h.Partition) {
+			continue
+		}
+		if p := &m.parts[h.Partition]; p.held == nil && p.known != h.Claim {
+			m.setKnownClaim(p, h.Claim)
+			m.output.Changed = true
+		}
+	}
 }
 
 // followList adopts the list of an informant, which is empty if it has not changed. Of two lineages without
