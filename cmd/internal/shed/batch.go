@@ -64,7 +64,7 @@ func mayReportUsage(r *http.Request) bool {
 func writeBusy(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(http.StatusServiceUnavailable)
-	json.NewEncoder(w).Encode(map[string]map[string]string{
+	_ = json.NewEncoder(w).Encode(map[string]map[string]string{
 		"error": {"code": "deadline_exceeded", "message": ErrBusyFinal.Error()},
 	})
 }
