@@ -110,6 +110,18 @@ func TestHeirInvalidatesCachedVote(t *testing.T) {
 	v.says("b", v.names(4), ack(Held{0, Claim{Epoch{4, 10}, "b"}}))
 }
 
+// TestHigherClaimInvalidatesCachedVote: a cached vote would renew the old owner's lease while the new one waits for it to expire.
+func TestHigherClaimInvalidatesCachedVote(t *testing.T) {
+	v := newVoting(t, "a", "b", "c")
+	v.says("b", v.names(4), ack())
+	if v.voter.cache["b"] == nil {
+		t.Fatal("the vote for b is not cached")
+	}
+	higher := Held{0, Claim{Epoch{6, 10}, "c"}}
+	v.says("c", v.names(6), ack(higher))
+	v.says("b", v.names(4), ack(higher))
+}
+
 // TestRestartedReplicaInvalidatesCachedClaims: a copy is needed again when the node that had the newer one has started again.
 func TestRestartedReplicaInvalidatesCachedClaims(t *testing.T) {
 	v := newVoting(t, "a", "b", "c")
