@@ -189,9 +189,6 @@ func TestReservationsThroughRandomRestarts(t *testing.T) {
 						time.Sleep(time.Second)
 						l.kill()
 						l.begin("n1")
-						if seed == 27 { // with Expect 1 on the late nodes, it meets a known miscount of package merge
-							l.expect = len(fiveNodes)
-						}
 						for _, i := range r.Perm(4) {
 							time.Sleep(time.Duration(r.IntN(10)) * time.Second)
 							l.start(fiveNodes[1+i])
