@@ -106,9 +106,9 @@ func (m machineSeat) Follow(now bucket.Instant, since seat.Cursor, r seat.Routes
 	return true
 }
 
-// followClaims adopts the claims of an informant. Those of a member replace even higher ones at a guest: if no
-// member knows a failed owner's claim, its heir may get a lower one, and the guest would never route to the heir.
-func (m *Machine) followClaims(now bucket.Instant, informant string, claims []Held) {
+// followClaims adopts the claims of an informant. A guest lets a member's claims replace even higher ones.
+// If no member knows a failed owner's claim, its heir may get a lower one, and the guest would never route to it.
+func (m machineSeat) followClaims(now bucket.Instant, informant string, claims []Held) {
 	replaces := m.isGuest() && m.list.Has(informant)
 	for _, h := range claims {
 		m.learnClaim(now, h.Partition, h.Claim)
