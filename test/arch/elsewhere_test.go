@@ -38,6 +38,7 @@ func TestTypesOnOtherSystems(t *testing.T) {
 // typeErrors returns what is wrong with the packages of this module on a system.
 func typeErrors(t *testing.T, system string) (wrong []error) {
 	t.Helper()
+	machine.TrackSource()
 	list := exec.CommandContext(t.Context(), "go", "list", "-deps", "-test", "-json=ImportPath,Dir,GoFiles,ImportMap,DepOnly", "./...")
 	list.Dir = root
 	list.Env = append(os.Environ(), "GOOS="+system, "CGO_ENABLED=0")

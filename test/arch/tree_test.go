@@ -62,6 +62,7 @@ func run(t *testing.T, name string, args ...string) string {
 // runIn returns what a command prints in a folder.
 func runIn(t *testing.T, folder, name string, args ...string) string {
 	t.Helper()
+	machine.TrackSource()
 	cmd := exec.CommandContext(t.Context(), name, args...)
 	cmd.Dir = folder
 	out, err := cmd.Output()

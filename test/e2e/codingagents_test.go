@@ -116,7 +116,7 @@ func TestCodingAgents(t *testing.T) {
 			cmd.Dir = home
 			cmd.Env = []string{
 				"HOME=" + home, "TMPDIR=" + t.TempDir(), "AGENT=" + tt.command, "CODEX_CONFIG=" + blocksOf(t, "toml", page)[0].text,
-				"PATH=" + filepath.Dir(swift) + ":" + home + "/node_modules/.bin:" + os.Getenv("PATH"),
+				"PATH=" + filepath.Dir(swift()) + ":" + home + "/node_modules/.bin:" + os.Getenv("PATH"),
 			}
 			out, err := cmd.CombinedOutput()
 			t.Logf("%s", out)

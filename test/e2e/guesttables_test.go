@@ -38,6 +38,7 @@ func buildWithTwoSeats(t *testing.T) string {
 	changed := file(t, "changed.go", strings.Replace(string(source), seats, "cfg.MaxOwners = 2", 1))
 	overlay, _ := json.Marshal(object{"Replace": object{original: changed}})
 	program := filepath.Join(t.TempDir(), "drossel")
+	machine.TrackSource()
 	build := exec.Command("go", "build", "-overlay", file(t, "overlay.json", string(overlay)), "-o", program, "./cmd/drossel")
 	build.Dir = repo(t)
 	if out, err := build.CombinedOutput(); err != nil {

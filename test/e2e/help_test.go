@@ -22,9 +22,9 @@ func TestHelpCommands(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	out, err := apart(ctx, t, binary+" "+m[1]+` > /dev/null 2>&1 &
+	out, err := apart(ctx, t, binary()+" "+m[1]+` > /dev/null 2>&1 &
 until curl -sf 127.0.0.1:7080/readyz > /dev/null; do sleep 0.05; done
-`+binary+" "+m[2]+`
+`+binary()+" "+m[2]+`
 kill $!; wait $!`).CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "allowed: 2 of 3 left by limit inline, full in ") {
 		t.Errorf("%s: %v\n%s", m[2], err, out)

@@ -17,7 +17,7 @@ func TestTwoMachines(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	cmd := apart(ctx, t, `
-D=`+binary+`
+D=`+binary()+`
 head -c 32 /dev/urandom > secret
 echo '{version: 1, policies: {api: {key: [user], limits: [{rate: 10/h}]}}}' > limits.yaml
 unshare --net sleep 200 & OTHER=$!

@@ -20,8 +20,21 @@ import (
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
-// binary is the program under test, with the race detector if the tests have it, and swift the same without it.
-var binary, swift string
+// builds are the files that TestMain builds. Tests get them from binary and swift, so that their
+// results are not cached across a change of the program.
+var builds struct{ binary, swift string }
+
+// binary returns the program under test, which has the race detector if the tests have it.
+func binary() string {
+	machine.TrackSource()
+	return builds.binary
+}
+
+// swift returns the program under test, without the race detector.
+func swift() string {
+	machine.TrackSource()
+	return builds.swift
+}
 
 func TestMain(m *testing.M) {
 	if settings := os.Getenv(gatewayVariable); settings != "" {
@@ -51,11 +64,12 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	binary, swift = filepath.Join(dir, "drossel"), filepath.Join(dir, "drossel")
-	err = build("../..", swift)
+	builds.swift = filepath.Join(dir, "drossel")
+	builds.binary = builds.swift
+	err = build("../..", builds.swift)
 	if err == nil && machine.Race {
-		binary = filepath.Join(dir, "drossel-race")
-		err = build("../..", binary, "-race")
+		builds.binary = filepath.Join(dir, "drossel-race")
+		err = build("../..", builds.binary, "-race")
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -145,9 +159,9 @@ const endsAtOnce = "GORACE=atexit_sleep_ms=0"
 
 // prepare returns the process, not yet started.
 func (c command) prepare(ctx context.Context, args ...string) *exec.Cmd {
-	program := binary
+	program := binary()
 	if c.swift {
-		program = swift
+		program = swift()
 	}
 	if c.program != "" {
 		program = c.program

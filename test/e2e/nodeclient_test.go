@@ -42,6 +42,7 @@ func nodeClient(t *testing.T) string {
 
 // nodeTool returns a command whose environment keeps npm and Next.js from making needless requests.
 func nodeTool(t *testing.T, dir string, argv ...string) *exec.Cmd {
+	machine.TrackSource()
 	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "npm_config_prefer_offline=true", "npm_config_audit=false", "npm_config_fund=false",

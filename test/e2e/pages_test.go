@@ -167,7 +167,7 @@ func TestPageCommands(t *testing.T) {
 	if len(blocks) < 6 {
 		t.Fatalf("%d blocks of commands", len(blocks))
 	}
-	clone, path := checkout(t), "PATH="+filepath.Dir(swift)+string(filepath.ListSeparator)+os.Getenv("PATH")
+	clone, path := checkout(t), "PATH="+filepath.Dir(swift())+string(filepath.ListSeparator)+os.Getenv("PATH")
 	for i, b := range blocks {
 		b.text = fmt.Sprintf("mount --bind . %[1]q; cd %[1]q\n", repo(t)) + b.text
 		t.Run(fmt.Sprint(b.page, " ", i+1), func(t *testing.T) { b.try(t, clone, path) })

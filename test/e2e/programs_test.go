@@ -24,6 +24,7 @@ policies:
 // call runs a program and returns what it prints, and its exit code.
 func call(t *testing.T, in string, program string, args ...string) (out string, code int) {
 	t.Helper()
+	machine.TrackSource()
 	cmd := exec.CommandContext(t.Context(), program, args...)
 	var said bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(in), &said, &said

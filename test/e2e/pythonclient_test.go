@@ -29,7 +29,7 @@ func pythonEnv(t *testing.T) string {
 func pythonTool(t *testing.T, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(t.Context(), filepath.Join(pythonEnv(t), "bin", "python"), args...)
 	cmd.Dir = filepath.Join(repo(t), pythonClientDir)
-	cmd.Env = append(os.Environ(), "PYTHONPATH=src", "PYTHONDONTWRITEBYTECODE=1", "DROSSEL_TEST_DAEMON="+swift)
+	cmd.Env = append(os.Environ(), "PYTHONPATH=src", "PYTHONDONTWRITEBYTECODE=1", "DROSSEL_TEST_DAEMON="+swift())
 	return cmd
 }
 

@@ -112,7 +112,7 @@ func (q quickStart) follow(t *testing.T, setup string) string {
 	}
 	env := []string{
 		"XDG_CONFIG_HOME=" + home, "XDG_DATA_HOME=" + home, // Caddy writes there
-		"PATH=" + filepath.Dir(swift) + string(filepath.ListSeparator) + os.Getenv("PATH"),
+		"PATH=" + filepath.Dir(swift()) + string(filepath.ListSeparator) + os.Getenv("PATH"),
 	}
 	if q.files["main.go"] != "" {
 		// TestReadme starts with an empty module cache. Filling another would only take time.

@@ -177,6 +177,7 @@ func compile(t *testing.T, source string) string {
 // compileIn is like compile, with the module in another directory.
 func compileIn(t *testing.T, module, source string) string {
 	t.Helper()
+	machine.TrackSource()
 	dir := t.TempDir()
 	file, program := filepath.Join(dir, "main.go"), filepath.Join(dir, "program")
 	if err := os.WriteFile(file, []byte(source), 0o644); err != nil {

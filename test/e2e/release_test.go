@@ -29,7 +29,7 @@ func released(t *testing.T, commit string) string {
 	defer releases.Unlock()
 	program, built := releases.programs[commit]
 	if !built {
-		program = filepath.Join(filepath.Dir(swift), "drossel-"+release.Name(commit))
+		program = filepath.Join(filepath.Dir(swift()), "drossel-"+release.Name(commit))
 		if err := build(source, program); err != nil {
 			t.Fatal(err)
 		}

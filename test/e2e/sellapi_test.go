@@ -28,7 +28,7 @@ func (s *guideShell) run(t *testing.T, text string) {
 	cmd := exec.CommandContext(t.Context(), "bash", "-euo", "pipefail", "-c", "touch state; . ./state; set -x\n"+text+save)
 	cmd.Dir = s.dir
 	cmd.Env = append(os.Environ(), "DROSSEL_ADDR="+s.addr,
-		"PATH="+filepath.Dir(swift)+string(filepath.ListSeparator)+os.Getenv("PATH"))
+		"PATH="+filepath.Dir(swift())+string(filepath.ListSeparator)+os.Getenv("PATH"))
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

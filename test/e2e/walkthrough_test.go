@@ -38,7 +38,7 @@ func TestWalkthroughs(t *testing.T) {
 			defer cancel()
 			cmd := apart(ctx, t, script.String())
 			cmd.Dir = t.TempDir()
-			cmd.Env = append(cmd.Env, "PATH="+filepath.Dir(swift)+string(filepath.ListSeparator)+os.Getenv("PATH"))
+			cmd.Env = append(cmd.Env, "PATH="+filepath.Dir(swift())+string(filepath.ListSeparator)+os.Getenv("PATH"))
 			out, err := cmd.CombinedOutput()
 			t.Logf("%s", out)
 			if err != nil {

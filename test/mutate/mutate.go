@@ -83,6 +83,7 @@ func (m Mutant) mustFail(t *testing.T, root string) {
 
 // build compiles the mutated test binary and returns its path.
 func (m Mutant) build(t *testing.T, root string) (binary string, err error) {
+	machine.TrackSource()
 	dir := t.TempDir()
 	overlay, err := m.overlay(root, dir)
 	if err != nil {

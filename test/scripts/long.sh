@@ -101,7 +101,7 @@ stage_quotas() {
 stage_kubernetes() {
 	export DROSSEL_TEST_MODE=full
 	step "the chart and the guides on a real Kubernetes"
-	KUBE_DIR=$temp/kubernetes tests -timeout 60m -v ./test/kubernetes -cluster
+	KUBE_DIR=$temp/kubernetes tests -count=1 -timeout 60m -v ./test/kubernetes -cluster
 }
 
 stage_endurance() {
@@ -124,7 +124,7 @@ stage_interop() {
 	tests -timeout 20m ./test/e2e -run 'TestCodingAgents|TestTeamOfAgents' -long
 	tests -timeout 20m ./test/e2e -run 'TestNewestFrameworks|TestNodeClientInWorkerd|TestNodeClientInNest' -long
 	tests -timeout 30m ./test/e2e -run TestGeneratedClients -long
-	(cd test/bench && tests -timeout 30m -run TestSameAsRatelimit -others -v . | grep -v '^=== ')
+	(cd test/bench && tests -count=1 -timeout 30m -run TestSameAsRatelimit -others -v . | grep -v '^=== ')
 	step "the last release's client tests against the current clients"
 	tests -timeout 30m ./test/e2e -run TestClientTestsOfLastRelease -long
 }

@@ -138,12 +138,14 @@ stage_e2e() {
 # check_module runs the static checks in another module: check_module DIRECTORY [FLAG...] PATTERN
 check_module() { (cd "$1" && go vet "${@:2}" && go run $staticcheck "${@:2}") || record_failure; }
 
+# The go command tracks no file outside a test's module. So the tests of other modules that build the daemon or read
+# the manual need -count=1, or their results would be cached across a change.
 stage_modules() {
 	enable_long_tests
 	relax_gc
 	step "benchmarks"
 	check_module test/bench ./...
-	(cd test/bench && tests -timeout 5m ./...)
+	(cd test/bench && tests -count=1 -timeout 5m ./...)
 
 	step "third-party limiter libraries"
 	check_module test/programs/limiters ./...
@@ -171,7 +173,7 @@ stage_release() {
 		printf '%s\t%s\n' "$PWD" "a change of the Helm chart since the last release: test/run --all tests it anyway" >>"$temp/skips"
 	fi
 	check_module cmd/release $packages
-	(cd cmd/release && tests -timeout 10m $packages)
+	(cd cmd/release && tests -count=1 -timeout 10m $packages)
 }
 
 stage_soak() {
