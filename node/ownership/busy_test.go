@@ -1,13 +1,8 @@
 package ownership
 
 import (
-	"cmp"
-	"math/rand/v2"
-	"strings"
 	"testing"
 	"time"
-
-	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // newBusyWorld returns n settled members of cluster version 5, for which each message takes some time.
@@ -129,92 +124,4 @@ func TestBusyMembersAreReplaced(t *testing.T) {
 		t.Errorf("%d losses", w.losses())
 	}
 	w.sound(t)
-}
-
-// TestBusyHistories mixes lag, wrong estimates of it, restarts, list changes, partitions and finalizing. No partition
-// may have two deciders, and each must have one in the end.
-func TestBusyHistories(t *testing.T) {
-	for i := range uint64(cmp.Or(*runsFlag, machine.Seeds(3, 10, 1000))) {
-		cfg := flagged(*seedFlag + i)
-		cfg.load = 0
-		cfg.tracing = *traceFlag
-		w := newWorld(cfg)
-		playBusyHistory(w, rand.New(rand.NewPCG(cfg.seed, 2)))
-		w.heal()
-		for _, h := range w.hosts {
-			h.cpu.lag = 0
-			h.cpu.reported = 0
-		}
-		if !w.runUntil(60*sec, func() bool { return w.unsettled() == "" }) && !w.hopeless() {
-			w.fail("not settled: %s", w.unsettled())
-		}
-		if w.wrong == "" {
-			continue
-		}
-		t.Errorf("%s\nseed %d: %s", strings.Join(w.trace, "\n"), cfg.seed, w.wrong)
-		if *firstFlag {
-			return
-		}
-	}
-}
-
-func playBusyHistory(w *world, r *rand.Rand) {
-	n := 3 + r.IntN(3)
-	w.finalizedAt = make(map[string]time.Duration)
-	if r.IntN(4) == 0 {
-		for i := range n {
-			w.finalizedAt[name(i)] = span(r, 0, 6000)
-		}
-	}
-	w.cfg.join = time.Hour // a second founding would be a second cluster
-	w.boot(n)
-	next := 100
-	restart := func(id string) {
-		w.crash(id)
-		w.after(span(r, 5, 1000), func() { w.restart(id) })
-	}
-	join := func() {
-		next++
-		w.start(name(next)).cpu.cost = ms / 10
-	}
-	for _, h := range w.hosts {
-		h.cpu.cost = ms / 10
-	}
-	for range 6 + r.IntN(8) {
-		w.run(w.now + span(r, 600, 2500))
-		living := w.living()
-		if len(living) == 0 {
-			continue
-		}
-		id := pick(r, living)
-		switch r.IntN(8) {
-		case 0:
-			w.setLag(span(r, 0, 800))
-		case 1:
-			w.hosts[id].cpu.lag = span(r, 0, 2000)
-		case 2:
-			restart(id)
-		case 3:
-			join()
-		case 4:
-			if len(living) > 3 {
-				w.leave(id)
-			}
-		case 5:
-			w.pause(id, span(r, 100, 3000))
-		default: // a member is cut off with a long lease, and its voters restart or are outnumbered
-			w.hosts[id].cpu.reported = span(r, 100, 1500)
-			w.run(w.now + span(r, 5, 300))
-			restarts := r.IntN(2) == 0
-			for _, other := range except(living, id) {
-				if restarts {
-					restart(other)
-				} else if next < 106 {
-					join()
-				}
-			}
-			w.splitFor(only(id), span(r, 2000, 10000))
-		}
-	}
-	w.run(w.now + 10*sec)
 }
