@@ -56,6 +56,22 @@ func TestCrashOfBusyMember(t *testing.T) {
 	w.sound(t)
 }
 
+// TestJoinsAfterSpike: the second join waits until voters know that no lease of the first list is in use.
+func TestJoinsAfterSpike(t *testing.T) {
+	for _, lag := range []time.Duration{300 * ms, 1300 * ms} {
+		w := newBusyWorld(3, ms/10)
+		w.setLag(lag)
+		w.run(w.now + 10*sec)
+		w.setLag(0)
+		w.run(w.now + 6*sec)
+		first, second := w.start(name(10)), w.start(name(11))
+		if !w.runUntil(sec, func() bool { return first.m.Member() && second.m.Member() }) {
+			t.Errorf("after a lag of %v, two nodes have not joined within a second", lag)
+		}
+		w.sound(t)
+	}
+}
+
 func TestBriefOutageCostsNoPartition(t *testing.T) {
 	w := newBusyWorld(12, ms/2)
 	for i, a := range w.ids {

@@ -89,6 +89,55 @@ func TestNextListWaitsForExtendedLease(t *testing.T) {
 	}
 }
 
+// A restarted voter copies the ballot that another member has promised.
+func TestCopiedBallotWaitsForExtendedLease(t *testing.T) {
+	for _, n := range []uint64{49, 50} { // the answer to a lower ballot names the promised one too
+		v := newExtending(t, "a", "b", "c")
+		v.says("b", v.longBeat(), ack())
+		v.setList(v.now, v.list.With(Change{Member: Member{"d", 10}}))
+		v.paxos.promised = Ballot{50, "c"}
+		canvass := &Canvass{N: n, Change: Change{Member: Member{"z", 10}}, Digest: v.list.digest}
+		if replies[*Promise](v, "c", canvass) {
+			t.Errorf("ballot %d: promises the second change during the lease", n)
+		}
+		v.after(6 * sec)
+		if !replies[*Promise](v, "c", canvass) {
+			t.Errorf("ballot %d: promises nothing after the lease", n)
+		}
+	}
+}
+
+func TestRenewalHandsOverOnlyOpenPartitions(t *testing.T) {
+	v := newExtending(t, "a", "b", "c")
+	for part := range 2 {
+		v.claim(v.now, part, Claim{Epoch{3, v.self.Incarnation}, "a"}, Minted)
+	}
+	v.parts[0].held.open = true // the other claim still waits for its former owner's lease
+	old := v.self
+	v.renewKeepingPartitions(v.now, "a test")
+	if claims := v.claims(v.now); claims[0].From != old || claims[1].From != (Member{}) {
+		t.Errorf("the claims are %+v, want only the first from %v", claims, old)
+	}
+}
+
+func TestRepeatedLeaseBecomesBasis(t *testing.T) {
+	for _, refused := range [][]Held{nil, {{0, Claim{Epoch{1, 10}, "a"}}}} {
+		v := newExtending(t, "a", "b", "c")
+		acknowledge := func(seq uint64, extension time.Duration, refused []Held) {
+			b := sentBeat{seq: seq, sent: v.now, extension: extension, members: newAcks(v.list)}
+			b.add("a", nil)
+			b.add("b", refused)
+			v.countAcks(v.now, &b)
+		}
+		acknowledge(7, 5*sec, nil)
+		v.after(sec)
+		acknowledge(8, 4*sec, refused)
+		if got := v.lease.basis == 8; got != (refused == nil) {
+			t.Errorf("with the refusals %v, the basis is %d", refused, v.lease.basis)
+		}
+	}
+}
+
 func TestResignationWaitsForExtendedLease(t *testing.T) {
 	v := newExtending(t, "a", "b", "c")
 	v.says("b", v.longBeat(), ack())

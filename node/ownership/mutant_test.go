@@ -21,9 +21,9 @@ func TestMutants(t *testing.T) {
 	var all []mutate.Mutant
 	for _, m := range mutants {
 		broken := mutate.Mutant{Rule: m.rule, Test: m.test, Args: []string{"-rapid.nofailfile"}}
-		if strings.HasPrefix(m.test, scenes) || m.test == "TestFleetHasOneDecider" || m.test == "TestBusyHistories" {
+		if strings.HasPrefix(m.test, scenes) || m.test == "TestFleetHasOneDecider" || strings.HasSuffix(m.test, "Histories") {
 			// Most are found out in the first few runs.
-			broken.Args = append(broken.Args, "-ownership.runs", "400", "-ownership.first")
+			broken.Args = append(broken.Args, "-ownership.runs", "1000", "-ownership.first")
 		}
 		for _, e := range m.edits {
 			broken.Edits = append(broken.Edits, mutate.Edit{File: e.file, Old: e.old, New: e.new})
