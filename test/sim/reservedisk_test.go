@@ -225,6 +225,36 @@ func TestReservationsThroughRandomRestarts(t *testing.T) {
 	}
 }
 
+// TestExpectOneJoinsRunningCluster: after an outage, an operator gives every node Expect 1. If each founded a cluster,
+// its restored usage would pass for an owner's last state after the next crash.
+func TestExpectOneJoinsRunningCluster(t *testing.T) {
+	machine.SkipRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		l := newQuotasWithDirs(t)
+		l.kill()
+		l.begin("n1")
+		for _, name := range []string{"n2", "n5", "n3"} {
+			time.Sleep(6 * time.Second)
+			l.start(name)
+		}
+		l.start("n4")
+		time.Sleep(2 * time.Second)
+		l.useAll("n1", "open", 800)
+		time.Sleep(2 * time.Second)
+
+		crashed := []string{"n2", "n4", "n5"}
+		heal := l.cut(crashed...)
+		time.Sleep(2 * time.Second)
+		l.crashNow(crashed...)
+		heal()
+		for _, name := range crashed {
+			l.start(name)
+		}
+		time.Sleep(15 * time.Second)
+		l.wantUsed("n1", "open", 900)
+	})
+}
+
 // TestLateDisksBringTheirReservations: no node replays them after all have crashed. They count whether or not they
 // are settled, and only once.
 func TestLateDisksBringTheirReservations(t *testing.T) {
