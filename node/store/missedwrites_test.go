@@ -31,8 +31,8 @@ func TestRosterReportsMissedWrites(t *testing.T) {
 			defer s.Close()
 			wantMissed := func(want bool) {
 				t.Helper()
-				if r, err := s.Roster(); err != nil || (r.Settings != nil) != want {
-					t.Fatalf("the record is %q, and missed writes are %t: %v", r.Settings, want, err)
+				if r, err := s.Roster(); err != nil || (r.Settings != nil) != want || r.Extended != want {
+					t.Fatalf("the roster is %+v, and missed writes are %t: %v", r, want, err)
 				}
 			}
 			must(write(s))

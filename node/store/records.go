@@ -30,6 +30,7 @@ func (s *Store) Roster() (r node.Roster, err error) {
 	err = s.getRecord(rosterKey, &r)
 	if s.hasMarker(missedWritesFile) {
 		r = custody.MarkGap(r)
+		r.Extended = true // the node grants long leases even if it cannot record them
 	}
 	return r, err
 }

@@ -35,11 +35,9 @@ func (r *leaseRecorder) run(ctx context.Context, m *Manager) {
 	}
 }
 
-// confirm tells the machine if the roster on disk has the record. The roster's lock must be held.
+// confirm tells the machine that the write of the record has ended. The roster's lock must be held.
 func (r *leaseRecorder) confirm(m *Manager) {
-	if m.writer.roster.Extended {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		m.machine.Pacer().Recorded()
-	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.machine.Pacer().Recorded()
 }

@@ -24,7 +24,7 @@ type Pacer interface {
 	UseDisk(wasClear bool)
 	// NeedsRecord reports whether the roster must have the record.
 	NeedsRecord(now bucket.Instant) bool
-	// Recorded reports that the disk has it, and that no other roster is being written.
+	// Recorded reports that the disk has it or has refused it, and that no other roster is being written.
 	Recorded()
 }
 
