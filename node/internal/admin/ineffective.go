@@ -43,7 +43,7 @@ func unlimitedTier(
 	if err != nil || !slices.ContainsFunc(p.Variants(), isUnenforced) {
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(ctx, previousTimeout)
+	ctx, cancel := store.WithTimeout(ctx, previousTimeout)
 	defer cancel()
 	var tiers []string
 	if id := set.CustomerOf(req); id != "" {
@@ -75,7 +75,7 @@ func isUnenforced(v *policy.Policy) bool { return v.Enforced() == nil && v.InFli
 func wrongCustomer(ctx context.Context, store *keystore.Limits, set *policy.Set, id string) string {
 	attribute := set.CustomerAttribute()
 	other := map[string]string{"tenant": "user", "user": "tenant"}[attribute]
-	ctx, cancel := context.WithTimeout(ctx, previousTimeout)
+	ctx, cancel := store.WithTimeout(ctx, previousTimeout)
 	defer cancel()
 	for _, k := range apiKeysOf(ctx, store, set, other, id) {
 		if ownerOf(&k, attribute) != id {

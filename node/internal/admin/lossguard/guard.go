@@ -44,7 +44,7 @@ func (g *Guard) Check(ctx context.Context, inForce *policy.Set, losses []review.
 	if check == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout+g.cl.GatherSlack())
 	defer cancel()
 	isHit := g.hasUsage(ctx, inForce, losses)
 	searched := map[review.Loss]bool{}

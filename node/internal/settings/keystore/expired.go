@@ -54,7 +54,7 @@ func (l *Limits) Prune(ctx context.Context, all []Expired, now time.Time, stamps
 			entries = append(entries, transport.Entry{ID: e.name.ID, Number: e.name.Number + 1})
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
+	ctx, cancel := l.WithTimeout(ctx, ownerTimeout)
 	defer cancel()
 	b := newBatch(entries)
 	l.send(ctx, b, b.indexes())

@@ -51,7 +51,7 @@ func (l *Limits) loadPage(ctx context.Context, node string, r loadRequest) ([]tr
 	if node == l.cfg.Name {
 		return l.readPage(r)
 	}
-	ctx, cancel := context.WithTimeout(ctx, loadPageTimeout)
+	ctx, cancel := l.WithTimeout(ctx, loadPageTimeout)
 	defer cancel()
 	reply, err := loadCall.Ask(ctx, l.cfg.Peers, node, r)
 	if err != nil {

@@ -47,7 +47,7 @@ func (l *Limits) compare(ctx context.Context, entries []table.Entry, failed part
 	for i, e := range entries {
 		ids[i] = e.ID
 	}
-	ctx, cancel := context.WithTimeout(ctx, offerTimeout)
+	ctx, cancel := l.WithTimeout(ctx, offerTimeout)
 	defer cancel()
 	current := l.GetAll(ctx, ids)
 	var deleted []table.Entry
