@@ -102,6 +102,23 @@ func (f *busyFleet) probe(d time.Duration, nodes ...*member) (refused int, longe
 	return refused, longest
 }
 
+// burst sends requests of one kind to all nodes in turn, and returns how many were refused.
+func (f *busyFleet) burst(kind string, requests int, interval time.Duration) int64 {
+	var refused atomic.Int64
+	var wg sync.WaitGroup
+	nodes := f.living()
+	for i := range requests {
+		wg.Go(func() {
+			if !f.admits(nodes[i%len(nodes)], kind, i) {
+				refused.Add(1)
+			}
+		})
+		time.Sleep(interval)
+	}
+	wg.Wait()
+	return refused.Load()
+}
+
 func (f *busyFleet) admits(m *member, kind string, i int) bool {
 	ctx := context.Background()
 	req := policy.Request{Policy: kind, Attributes: map[string]string{
@@ -164,6 +181,52 @@ func TestBusyNodesKeepDeciding(t *testing.T) {
 				}
 				f.wantExact()
 			})
+		})
+	}
+}
+
+// TestBusyNodesAdmitLastCredits has customers spend exactly their balances while the load begins. A check that was
+// sent twice would be charged twice for a moment, and deny another.
+func TestBusyNodesAdmitLastCredits(t *testing.T) {
+	const each = 30
+	for _, kind := range []string{"credits", "pair", "reservation"} {
+		for _, lag := range []time.Duration{300 * ms, time.Second} {
+			synctest.Test(t, func(t *testing.T) {
+				f := newBusyFleet(t, 3, ms/10, nil)
+				nodes := f.living()
+				for i := range busyTenants {
+					req := policy.Request{Policy: "credits", Key: fmt.Sprint(i), Cost: 1000000 - each}
+					if d, err := nodes[0].Check(t.Context(), req); err != nil || !d.Allowed {
+						t.Fatalf("%+v, %v", d, err)
+					}
+				}
+				f.setLag(lag)
+				if refused := f.burst(kind, each*busyTenants, 2*ms); refused > 0 {
+					t.Errorf("%s at a lag of %v: %d of %d requests that fit were refused", kind, lag, refused, each*busyTenants)
+				}
+			})
+		}
+	}
+}
+
+// TestBusyNodesWithFullDisks: a quorum cannot record the long leases that it grants.
+func TestBusyNodesWithFullDisks(t *testing.T) {
+	for full := 2; full <= 3; full++ {
+		synctest.Test(t, func(t *testing.T) {
+			var disks []*groupDisk
+			f := newBusyFleet(t, 3, 0, func(cfg *node.Config) {
+				disks = append(disks, new(groupDisk))
+				cfg.Groups = disks[len(disks)-1]
+				cfg.Store = new(disk)
+			})
+			for _, d := range disks[:full] {
+				d.fill(true)
+			}
+			time.Sleep(2 * time.Second)
+			f.setLag(300 * ms)
+			if refused := f.burst("login", 100, 100*ms); refused > 0 {
+				t.Errorf("with %d full disks, %d of 100 logins were refused", full, refused)
+			}
 		})
 	}
 }

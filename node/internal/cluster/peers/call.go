@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"context"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -17,6 +18,9 @@ type Call struct {
 	Group *table.Group
 	// Begun and Expires are on the node's timer clock.
 	Begun, Expires time.Duration
+	// Caller, unless nil, lets Config.Prolonged move Expires. FirstBegun is then Begun of the check's first attempt.
+	Caller     context.Context
+	FirstBegun time.Duration
 	// Asked is Begun on the decision clock, for a caller whose cost is held.
 	Asked bucket.Instant
 	// Completed, if set, is called instead of signalling Done. It must not block.

@@ -87,6 +87,9 @@ func (p *Peer) expire(now time.Duration, expired []*Call) []*Call {
 		return expired
 	}
 	expired = p.takeIfLocked(func(c *Call) bool {
+		if c.Expires <= now && c.Caller != nil {
+			c.Expires = max(c.Expires, p.set.cfg.Prolonged(c.Caller, c.FirstBegun))
+		}
 		if c.Expires > now {
 			p.set.scheduleSweep(c.Expires)
 			return false
