@@ -14,6 +14,6 @@
 // lowest level is the worst over-admission in any interval.
 //
 // The package does not control the order in which goroutines run within one instant. A seed
-// therefore reproduces the faults and the load, but not always the interleaving. Real sockets and
-// processes are tested in test/e2e.
+// therefore reproduces the faults and the load, but not always the interleaving, so run a new or
+// changed test with -count=100. Real sockets and processes are tested in test/e2e.
 package sim
