@@ -25,6 +25,7 @@ var releases = []struct {
 	{"0.4", "80c86c54046c477dff84de1d61f49c4ee5719123", 13},
 	{"0.5", "f577c682059b291f80b7ef6990dacfd9fddc601f", 14},
 	{"0.6", "33727ffad1ac2c2e799982b8a59f10eaeaa20cad", 14},
+	{"0.7", "ce21265dc5624d28b1b463c69c61789bf6093935", 14},
 }
 
 var (

@@ -12,7 +12,7 @@ import (
 )
 
 // currentRelease names the release that this source is, or will become.
-const currentRelease = "0.7"
+const currentRelease = "0.8"
 
 // pseudoVersion matches the module version that Go gives to a commit without a tag.
 var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-[0-9a-f]{12}\b`)

@@ -150,7 +150,10 @@ func TestDoctorServe(t *testing.T) {
 
 // examinedBeside is for n1 and n3 of a released version, and n2 of this one.
 func examinedBeside(t *testing.T, from origin, nodes []*daemon) {
-	want := []string{"note: versions", "not finalized"}
+	var want []string
+	if !from.isLatest() {
+		want = append(want, "note: versions", "not finalized")
+	}
 	if !from.since(release.Sixth) {
 		want = append(want, "note: limits, at n1 and n3", "release 0.5")
 	}

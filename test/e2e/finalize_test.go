@@ -127,11 +127,16 @@ func (s *shop) wantExactCharges(after string) {
 func TestFinalizeUpgrade(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
-	withEachPeerRelease(t, testFinalizeUpgrade)
+	withEachPeerRelease(t, func(t *testing.T, from origin) {
+		if from.isLatest() { // only its unfinalized clusters have something to finalize
+			from.version = 2
+		}
+		testFinalizeUpgrade(t, from)
+	})
 }
 
 func testFinalizeUpgrade(t *testing.T, from origin) {
-	old, this := command{program: released(t, from.commit)}, command{swift: true}
+	old, this := from.command(t), command{swift: true}
 	disks := t.TempDir()
 	common := slices.Concat(patient, []string{"--policy", file(t, "limits.yaml", finalizePolicies), "--partitions", "31"})
 	s := &shop{t: t, client: newWeb(t), orders: make(map[string]int64)}
@@ -166,9 +171,11 @@ func testFinalizeUpgrade(t *testing.T, from origin) {
 	agreed(t, nodes...)
 	step("the upgrade", func() {
 		join(this, leave())
-		at("upgrade", "finalize").wants(t, 1, "n2 runs an older release")
-		at("upgrade", "status").wants(t, 0, "not finalized", "before you can finalize",
-			fmt.Sprintf("n2: uses %d, supports %[1]d", from.version))
+		if !finalized(from.commit).isLatest() {
+			at("upgrade", "finalize").wants(t, 1, "n2 runs an older release")
+			at("upgrade", "status").wants(t, 0, "not finalized", "before you can finalize",
+				fmt.Sprintf("n2: uses %d, supports %[1]d", from.version))
+		}
 		join(this, leave())
 	})
 	step("the rollback", func() {
@@ -200,12 +207,15 @@ func testFinalizeUpgrade(t *testing.T, from origin) {
 	}
 }
 
-// TestReleasesAreKeptOut checks that no release joins a cluster that this version has finalized, or reads
-// its data, and that both sides say why.
+// TestReleasesAreKeptOut checks that no release with a lower cluster version joins a cluster that this
+// version has finalized, or reads its data, and that both sides say why.
 func TestReleasesAreKeptOut(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
 	for _, commit := range release.Commits {
+		if finalized(commit).isLatest() {
+			continue
+		}
 		t.Run(release.Name(commit), func(t *testing.T) {
 			t.Parallel()
 			old := command{program: released(t, commit)}
@@ -233,8 +243,8 @@ func TestReleasesAreKeptOut(t *testing.T) {
 	}
 }
 
-// TestDataOfReleasesIsUnfinalized checks that a node stays unfinalized on the data directory or the export
-// of a release, even if that is nearly empty, so that the last release can still read both.
+// TestDataOfReleasesIsUnfinalized checks that a node keeps the cluster version of a release's data directory
+// or export, even if that is nearly empty, so that the last release can still read both.
 func TestDataOfReleasesIsUnfinalized(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
@@ -251,7 +261,7 @@ func TestDataOfReleasesIsUnfinalized(t *testing.T) {
 			version := fmt.Sprint("version ", from.continuesAt())
 			for _, dir := range []string{dir, imported} {
 				d := startSwift(t, "--data-dir", dir)
-				run(t, "upgrade", "status", "--addr", d.http).wants(t, 0, version+" of 5: not finalized")
+				run(t, "upgrade", "status", "--addr", d.http).wants(t, 0, from.upgradeStatus())
 				d.terminate(t)
 				last.run(t, "state", "verify", dir).wants(t, 0, "cluster   "+version)
 				last.run(t, "state", "import", command{}.export(t, dir), t.TempDir()).wants(t, 0, "cluster   "+version)

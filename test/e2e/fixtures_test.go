@@ -250,7 +250,7 @@ func (f *fixture) verifyDaemon(t *testing.T, data string, operatorData bool) {
 		}
 	}
 	version := fmt.Sprint("version ", f.from.continuesAt())
-	n.run(t, "upgrade", "status").wants(t, 0, "cluster "+version+" of 5: not finalized")
+	n.run(t, "upgrade", "status").wants(t, 0, f.from.upgradeStatus())
 	if f.from.hasCredits() { // the payment is remembered, so repeating it adds nothing
 		n.run(t, "credit", "add", "prepaid", "ann", "1000", "--id", "pay-1").wants(t, 0)
 		if a := client.check(t, n.daemon, object{"policy": "prepaid", "key": "ann"}); a.Remaining != 1000+200-70-1 {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	drossel "github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/release"
 )
@@ -48,17 +49,18 @@ type origin struct {
 }
 
 var (
-	unfinalizedThird  = origin{release.Third, 0}
-	unfinalizedFourth = origin{release.Fourth, 1}
-	unfinalizedFifth  = origin{release.Fifth, 2}
-	unfinalizedSixth  = origin{release.Sixth, 2}
+	unfinalizedThird   = origin{release.Third, 0}
+	unfinalizedFourth  = origin{release.Fourth, 1}
+	unfinalizedFifth   = origin{release.Fifth, 2}
+	unfinalizedSixth   = origin{release.Sixth, 2}
+	unfinalizedSeventh = origin{release.Seventh, 2}
 
 	// olderOrigins have fixtures. Their programs run only in test/run --all.
 	olderOrigins = []origin{
 		{release.First, 0}, {release.Second, 0}, unfinalizedThird, {release.Third, 1}, unfinalizedFourth, {release.Fourth, 2},
-		unfinalizedFifth, {release.Fifth, 3},
+		unfinalizedFifth, {release.Fifth, 3}, unfinalizedSixth, {release.Sixth, 4},
 	}
-	origins = append(slices.Clone(olderOrigins), unfinalizedSixth, origin{release.Sixth, 4})
+	origins = append(slices.Clone(olderOrigins), unfinalizedSeventh, origin{release.Seventh, 5})
 )
 
 // withEachPeerRelease runs a parallel subtest for each finalized release whose cluster this version can join.
@@ -79,7 +81,28 @@ func (o origin) continuesAt() int { return max(o.version, 2) }
 func (o origin) String() string { return fmt.Sprintf("%s-v%d", release.Name(o.commit), o.version) }
 
 func (o origin) isUnfinalized() bool {
-	return o == unfinalizedThird || o == unfinalizedFourth || o == unfinalizedFifth || o == unfinalizedSixth
+	return o != finalized(o.commit)
+}
+
+// finalized returns the origin that has the highest cluster version of a release.
+func finalized(commit string) (highest origin) {
+	for _, o := range origins {
+		if o.commit == commit {
+			highest = o
+		}
+	}
+	return highest
+}
+
+// isLatest reports whether this version has nothing to finalize in the origin's cluster.
+func (o origin) isLatest() bool { return o.version == int(drossel.LatestClusterVersion) }
+
+// upgradeStatus returns what drossel upgrade status says once this version runs the origin's data.
+func (o origin) upgradeStatus() string {
+	if o.isLatest() {
+		return fmt.Sprintf("cluster version %d: finalized", o.version)
+	}
+	return fmt.Sprintf("cluster version %d of %d: not finalized", o.continuesAt(), drossel.LatestClusterVersion)
 }
 
 // since reports whether the origin is the given release, or a later one.

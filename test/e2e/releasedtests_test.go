@@ -14,42 +14,9 @@ import (
 	"github.com/drossel-dev/drossel/test/release"
 )
 
-const (
-	tracesSetTimeout = "the trace sets a learned timeout through an internal API. " +
-		"One or two cancellations no longer reorder or hold back other calls"
-	severalWindows = "it expects an error for a rate with several windows, which is now valid"
-	admissionPhase = "it compares whole requests, which now have the phase Admission, " +
-		"so that a policy with cost: {after: true} denies them"
-)
-
 // expectedDifferences has, for each suite, the tests of release.Last that fail with the current clients,
 // and why. A file that does not compile or load is listed by its name. Empty it when release.Last changes.
-var expectedDifferences = map[string]map[string]string{
-	"transport/interceptor": {"TestRequest": admissionPhase},
-	"transport/middleware":  {"TestRequest": admissionPhase},
-	"transport/pace": {
-		"traces_test.go": "it calls the internal Timing.Cancelled, but each backlog now detects its own timeouts",
-	},
-	"Node.js": {
-		"a call that is about to be cancelled passes on its turn, and gets another if it survives": tracesSetTimeout,
-		"a call is held back just before a certain timeout":                                        tracesSetTimeout,
-		"a policy's queue is joined by a call that has time for it":                                tracesSetTimeout,
-
-		"rejects a rate that would not apply as written": severalWindows,
-		"test/rate.test.js": "it imports the internal parseRate, which the package does not export",
-	},
-	"NestJS": {
-		"a global instance": "Nest is no longer patched, and injects nothing into a global instance. " +
-			"Without another guard, controllers of one name are numbered by their first request",
-	},
-	"Python": {
-		"test_trace[a call that is about to be cancelled passes on its turn, and gets another if it survives]": tracesSetTimeout,
-		"test_trace[a call is held back just before a certain timeout]":                                        tracesSetTimeout,
-		"test_trace[a policy's queue is joined by a call that has time for it]":                                tracesSetTimeout,
-
-		"test_rejects_bad_options[options7]": severalWindows,
-	},
-}
+var expectedDifferences = map[string]map[string]string{}
 
 var goClientPackages = []string{
 	"node/limit", "transport/api", "transport/headers", "transport/interceptor", "transport/llm",

@@ -146,7 +146,7 @@ func TestWindowsAtDaemons(t *testing.T) {
 func TestWindowsAtAnOlderDaemon(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
-	d := command{program: released(t, release.Last)}.start(t, patient...)
+	d := command{program: released(t, release.Sixth)}.start(t, patient...)
 	server := httptest.NewServer(http.NotFoundHandler())
 	defer server.Close()
 	for i, call := range startWeightedWorkers(t, []*daemon{d}, 3, "5/s; 1000/d") {

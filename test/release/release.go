@@ -37,8 +37,12 @@ const Fifth = "f577c682059b291f80b7ef6990dacfd9fddc601f"
 // otherwise version 2 or 3.
 const Sixth = "33727ffad1ac2c2e799982b8a59f10eaeaa20cad"
 
+// Seventh speaks peer frames up to version 17. Its clusters have version 5 if they are finalized, and
+// otherwise version 2, 3 or 4.
+const Seventh = "ce21265dc5624d28b1b463c69c61789bf6093935"
+
 // Last is the only release that test/run --full builds.
-const Last = Sixth
+const Last = Seventh
 
 // OldestPeer is the oldest release whose nodes work in one cluster with nodes of this version.
 const OldestPeer = Fourth
@@ -46,7 +50,7 @@ const OldestPeer = Fourth
 // Commits are the releases that this version stays compatible with, oldest first. Programs that
 // compile against one of them keep compiling, its clients keep working, and its data directories
 // and backups can be opened. Append each new release, and update [Last].
-var Commits = []string{First, Second, Third, Fourth, Fifth, Sixth}
+var Commits = []string{First, Second, Third, Fourth, Fifth, Sixth, Seventh}
 
 // Since returns a release and all later ones.
 func Since(commit string) []string { return Commits[slices.Index(Commits, commit):] }
