@@ -9,6 +9,7 @@ import { DrosselError } from "./errors.js";
 import { Lanes } from "./lanes.js";
 import { checkNames, wrong } from "./options.js";
 import { type Attributes, duration, encode, type Key, type RefundOptions } from "./request.js";
+import { activeTrace } from "./trace.js";
 
 type Id = string | number;
 type CustomerCharge = Pick<RefundOptions, "attributes" | "cost" | "costs" | "requestId">;
@@ -180,7 +181,7 @@ export class Admin {
   }
 
   #exchange(method: string, path: string, body: string | undefined, idempotent: boolean): Promise<unknown> {
-    const call = { method, idempotent, queuedAt: performance.now() };
+    const call = { method, idempotent, queuedAt: performance.now(), trace: activeTrace() };
     return this.#lanes.run(call, () => this.#cluster.send(path, body, call));
   }
 }

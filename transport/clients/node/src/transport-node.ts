@@ -34,10 +34,11 @@ export function connector(base: string, common: Record<string, string>, tls?: Tl
     const target = { host, port, lookup: address ? resolveTo(address) : undefined };
     const pool = new Pool(secure ? tlsDialer({ ...target, secureContext }) : (onread) => connect({ ...target, onread }), secure);
     return {
-      send({ method, path, body = "", prefer, decides }) {
+      send({ method, path, body = "", prefer, traceHeaders = "", decides }) {
         const preference = prefer ? `Prefer: ${prefer}\r\n` : "";
         const length = method === "GET" ? "" : `Content-Length: ${Buffer.byteLength(body)}\r\n`;
-        return pool.send(`${method} ${prefix}${path} HTTP/1.1\r\n${headers}${preference}${length}\r\n${body}`, decides);
+        const head = `${method} ${prefix}${path} HTTP/1.1\r\n${headers}${preference}${traceHeaders}${length}`;
+        return pool.send(`${head}\r\n${body}`, decides);
       },
       close: () => pool.close(),
     };

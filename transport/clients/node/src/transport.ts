@@ -14,6 +14,8 @@ export interface Message {
   body?: string;
   /** The header Prefer, which older nodes ignore. */
   prefer?: string;
+  /** The header lines of a trace context. fetch ignores them, because its own instrumentation adds them. */
+  traceHeaders?: string;
   /** The call asks for a decision, so applying it twice can only admit less. */
   decides?: boolean;
 }
