@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/overview"
 	"github.com/drossel-dev/drossel/transport/mem"
@@ -158,6 +159,58 @@ func TestShadowLimitNamesWhomItWouldDeny(t *testing.T) {
 			}
 			if _, err := b.Why(ctx, id, `A "1"`); err == nil {
 				t.Error("a tenant sees a limit in shadow mode")
+			}
+		})
+	}
+}
+
+func TestLatestDenialOfHiddenKey(t *testing.T) {
+	const policies = `
+attributes: {session: {hash: true}}
+policies:
+  one: {key: [token], limits: [{rate: 1/h}]}
+  two: {key: [user, token], limits: [{rate: 1/h}]}
+  hashed: {key: [session], limits: [{rate: 1/h}]}`
+	const secret = "s3cret-0123456789"
+	marked := func(policyName, name string) policy.Request {
+		attrs := map[string]string{"user": "ann", "token": "t", "secret_attributes": name}
+		attrs[name] = secret
+		return policy.Request{Policy: policyName, Attributes: attrs}
+	}
+	inline := &bucket.Limit{Count: 1, Per: time.Hour, Burst: 1}
+	for _, c := range []struct {
+		req   policy.Request
+		names []string
+	}{
+		{marked("one", "token"), []string{secret}},
+		{marked("one", "tenant"), []string{secret}},
+		{marked("two", "token"), []string{secret, "ann", "ann|" + secret}},
+		{policy.Request{Policy: "one", Key: "Bearer " + secret}, []string{secret, "Bearer " + secret}},
+		{policy.Request{Policy: "one", Key: "Bearer " + strings.Repeat(secret, 15)}, []string{strings.Repeat(secret, 15)}},
+		{policy.Request{Policy: "hashed", Key: secret}, []string{secret}},
+		{policy.Request{Policy: "inline", Key: "Bearer " + secret, Limit: inline}, []string{secret}},
+		{policy.Request{Policy: "inline", Parts: []string{"ann", "Bearer " + secret}, Limit: inline}, []string{secret, "ann"}},
+	} {
+		withSignalNodes(t, policies, func(t *testing.T, _ *mem.Network, a, b *Node) {
+			a.Check(ctx, c.req)
+			d, err := a.Check(ctx, c.req)
+			if err != nil || d.Allowed {
+				t.Fatal(c.req, d, err)
+			}
+			for _, name := range c.names {
+				if id, err := b.LatestDenial(ctx, name); id != d.Denial {
+					t.Errorf("%+v, by %q: got %v, %v", c.req, name, id, err)
+				}
+			}
+			if _, err := b.LatestDenial(ctx, c.names[0]+"x"); err == nil {
+				t.Errorf("%+v: found by another key", c.req)
+			}
+			if r, err := b.Why(ctx, d.Denial, ""); err != nil || strings.Contains(fmt.Sprint(r, r.Summary()), secret) {
+				t.Errorf("%+v: got %+v, %v", c.req, r, err)
+			}
+			a.engine.Denials.Forget(c.req.Policy, c.names[:1])
+			if _, err := b.LatestDenial(ctx, c.names[0]); err == nil {
+				t.Errorf("%+v: found after it was forgotten", c.req)
 			}
 		})
 	}

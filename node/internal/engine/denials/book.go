@@ -2,6 +2,7 @@ package denials
 
 import (
 	"crypto/rand"
+	"hash/maphash"
 	"slices"
 	"strings"
 	"sync"
@@ -45,6 +46,20 @@ type Denial struct {
 	Inline   bool `json:",omitempty"` // the limit came with the request
 
 	count *atomic.Int64
+	// hidden has hashes of the values that Request omits as secrets. They never leave the process.
+	hidden []uint64
+}
+
+var hiddenSeed = maphash.MakeSeed()
+
+// hashHidden ignores the scheme of a bearer token, which an operator may not know to include.
+func hashHidden(value string) uint64 { return maphash.String(hiddenSeed, policy.BareKey(value)) }
+
+// Hide lets Book.Latest and Book.Forget find d by a secret, without recording it. It ignores "".
+func (d *Denial) Hide(secret string) {
+	if secret != "" {
+		d.hidden = append(d.hidden, hashHidden(secret))
+	}
 }
 
 // A dedupKey is equal for denials that may share an ID.
@@ -232,13 +247,16 @@ func (b *Book) Expire(now time.Time) {
 		func(t *Tally) bool { return now.Sub(t.relevantUntil) > b.retention })
 }
 
-// Forget removes all records whose key, tenant or caller contains the given text.
+// Forget removes all records whose key, tenant or caller contains the given text, and the denials that
+// hide it.
 func (b *Book) Forget(substr string) {
+	hash := hashHidden(substr)
 	matches := func(text string) bool { return strings.Contains(text, truncate(substr)) }
 	b.Names.remove(func(n *name) bool { return matches(n.text) })
 	b.remove(
 		func(d *Denial) bool {
-			return matches(d.Request.Key) || matches(d.Request.Tenant) || matches(d.Request.Caller)
+			return matches(d.Request.Key) || matches(d.Request.Tenant) || matches(d.Request.Caller) ||
+				slices.Contains(d.hidden, hash)
 		},
 		func(t *Tally) bool {
 			return matches(t.key) || slices.ContainsFunc(t.Callers, func(s Share) bool { return matches(s.Name) })

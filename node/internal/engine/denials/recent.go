@@ -54,14 +54,16 @@ func (b *Book) MostDenied(since time.Time, policy string, shadow bool, limit int
 	return found
 }
 
-// Latest returns a copy of the latest denial whose key, key part or tenant equals name, or nil.
+// Latest returns a copy of the latest denial whose key, key part or tenant equals name, or nil. These
+// may be hidden.
 func (b *Book) Latest(now time.Time, name string, shadow bool) (found *Denial) {
+	hash := hashHidden(name)
 	name = truncate(name)
 	all := b.shardsOf(shadow)
 	for i := range all {
 		all[i].each(now.Add(-b.retention), func(d *Denial) {
 			r := &d.Request
-			matches := r.Key == name || r.Tenant == name || slices.Contains(r.Parts, name)
+			matches := r.Key == name || r.Tenant == name || slices.Contains(r.Parts, name) || slices.Contains(d.hidden, hash)
 			if matches && (found == nil || d.Time.After(found.Time)) {
 				found = d.snapshot()
 			}
