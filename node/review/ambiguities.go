@@ -21,6 +21,8 @@ func Ambiguities(name string, text []byte, set *policy.Set) []policy.Problem {
 	}
 	a := &ambiguities{file: name, source: sourceOf(set, string(text))}
 	a.checkExemptions()
+	a.checkDefaultPrices()
+	a.checkEndUsers()
 	for _, name := range set.Names() {
 		p := a.find(name)
 		a.checkLimits(p)
@@ -39,8 +41,12 @@ type ambiguities struct {
 
 // warnf adds a finding at a path within a policy.
 func (a *ambiguities) warnf(path []string, format string, args ...any) {
+	a.add(path, fmt.Sprintf("policy %q: ", path[1])+fmt.Sprintf(format, args...))
+}
+
+// add adds a finding at a path in the file.
+func (a *ambiguities) add(path []string, text string) {
 	at := a.doc().find(path...)
-	text := fmt.Sprintf("policy %q: ", path[1]) + fmt.Sprintf(format, args...)
 	a.found = append(a.found, policy.Problem{File: a.file, Line: at.Line, Column: at.Column, Text: text})
 }
 

@@ -114,3 +114,34 @@ func TestAmbiguities(t *testing.T) {
 		})
 	}
 }
+
+func TestAmbiguitiesAreNoWarnings(t *testing.T) {
+	for _, c := range []struct{ text, want string }{
+		{`
+prices: {large: {input_tokens: 3}, default: {requests: 0}}
+policies: {a: {key: [x], limits: {price: 5/month}}}`,
+			"f:2:36: prices: the default has no input_tokens, so an unlisted model costs as much as the most " +
+				"expensive one: add that to the default"},
+		{`
+api_keys: {}
+policies:
+  a: {when: {end_user: present}, key: [tenant, end_user], limits: {requests: 5/s}}
+  b: {when: {end_user: present}, key: [end_user], limits: {requests: 5/s}}`,
+			`f:5:34: policy "b": callers choose end_user, so one tenant can use up the limits of another's users: ` +
+				"write key: [tenant, end_user]"},
+		{`
+api_keys: {}
+exempt: [{end_user: staff}]
+policies: {a: {key: [tenant], limits: {requests: 5/s}}}`,
+			"f:3:10: exempt 1: callers choose end_user, so they can exempt themselves: use user or tenant"},
+	} {
+		text := []byte("version: 1" + c.text)
+		set := setOf(t, string(text))
+		if got := review.Ambiguities("f", text, set); len(got) != 1 || got[0].String() != c.want {
+			t.Errorf("got %v, want %s", got, c.want)
+		}
+		if got := review.Warnings("f", text, set); got != nil {
+			t.Errorf("got the warnings %v", got)
+		}
+	}
+}

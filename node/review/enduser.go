@@ -1,6 +1,7 @@
 package review
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -10,26 +11,27 @@ const endUser = "end_user"
 
 // checkEndUsers warns if the holder of an API key could escape their limits, or reach those of another
 // customer, by the end user that they name.
-func (r *reviewer) checkEndUsers() {
-	keys := r.def.APIKeys
+func (a *ambiguities) checkEndUsers() {
+	keys := a.APIKeys()
 	if keys == nil {
 		return
 	}
-	for i, c := range r.def.Exempt {
+	def := a.Definition()
+	for i, c := range def.Exempt {
 		if _, ok := c[endUser]; ok {
-			r.warnf([]string{"exempt", strconv.Itoa(i)},
-				"exempt %d: callers choose end_user, so they can exempt themselves: use user or tenant", i+1)
+			a.add([]string{"exempt", strconv.Itoa(i)},
+				fmt.Sprintf("exempt %d: callers choose end_user, so they can exempt themselves: use user or tenant", i+1))
 		}
 	}
 	verified := []string{"user", "tenant", "api_key", keys.Attribute}
 	isStated := func(name string) bool { return !slices.Contains(verified, name) }
 	isVerified := func(part string) bool { return !slices.ContainsFunc(strings.Split(part, "|"), isStated) }
 	hasEndUser := func(part string) bool { return slices.Contains(strings.Split(part, "|"), endUser) }
-	for i := range r.def.Policies {
-		p := &r.def.Policies[i]
+	for i := range def.Policies {
+		p := &def.Policies[i]
 		if slices.ContainsFunc(p.Key, hasEndUser) && !slices.ContainsFunc(p.Key, isVerified) {
-			r.warnf(pathIn(p, "key"), "policy %q: callers choose end_user, so one tenant can use up the limits of "+
-				"another's users: write key: [tenant, end_user]", p.Name)
+			a.warnf(pathIn(p, "key"), "callers choose end_user, so one tenant can use up the limits of "+
+				"another's users: write key: [tenant, end_user]")
 		}
 	}
 }

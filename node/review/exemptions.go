@@ -23,13 +23,10 @@ func (a *ambiguities) checkExemptions() {
 		if namesOnlyRoutes(c) {
 			return
 		}
-		at := a.doc().find("exempt", strconv.Itoa(i))
-		a.found = append(a.found, policy.Problem{
-			File: a.file, Line: at.Line, Column: at.Column,
-			Text: fmt.Sprintf("exempt %d: requests with %s pass with any API key or none, although keys are required: "+
+		a.add([]string{"exempt", strconv.Itoa(i)},
+			fmt.Sprintf("exempt %d: requests with %s pass with any API key or none, although keys are required: "+
 				`to lift only their limits, add "tenant: present" or "user: present", which need a valid key; `+
-				"if they are public, name their routes", i+1, text),
-		})
+				"if they are public, name their routes", i+1, text))
 	})
 }
 

@@ -2,6 +2,7 @@ package review
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -21,22 +22,7 @@ func (r *reviewer) checkPrices() {
 		r.warnf([]string{"prices"}, "prices: there is no default, so an unlisted %s costs as much as the most "+
 			"expensive one: add a default, such as default: {input_tokens: 0.2}", cmp.Or(p.By, "model"))
 	}
-	priced := maps.Clone(p.Default)
-	if priced == nil {
-		priced = map[string]int64{}
-	}
-	for _, prices := range p.Of {
-		maps.Copy(priced, prices)
-	}
-	lacking := slices.DeleteFunc(slices.Sorted(maps.Keys(priced)), func(unit string) bool {
-		_, inDefault := p.Default[unit]
-		_, inCatchAll := p.Of["*"][unit]
-		return inDefault || inCatchAll
-	})
-	if len(p.Default) > 0 && len(lacking) > 0 {
-		r.warnf([]string{"prices", "default"}, "prices: the default has no %s, so an unlisted %s costs as much as the "+
-			"most expensive one: add that to the default", strings.Join(lacking, " or "), cmp.Or(p.By, "model"))
-	}
+	priced := pricedUnits(p)
 	var counted []string
 	for i := range r.def.Policies {
 		r.forEachLimit(&r.def.Policies[i], func(l *policy.Limit, _ ...string) { counted = append(counted, l.Unit) })
@@ -51,4 +37,31 @@ func (r *reviewer) checkPrices() {
 				"prices: %q has no price, so it costs nothing: add it, with a price of 0 if that is intended", unit)
 		}
 	}
+}
+
+// checkDefaultPrices warns about a default that omits a unit which other entries price.
+func (a *ambiguities) checkDefaultPrices() {
+	p := a.Definition().Prices
+	if p == nil || len(p.Default) == 0 {
+		return
+	}
+	missing := slices.DeleteFunc(sortedKeys(pricedUnits(p)), func(unit string) bool {
+		_, inDefault := p.Default[unit]
+		_, inCatchAll := p.Of["*"][unit]
+		return inDefault || inCatchAll
+	})
+	if len(missing) > 0 {
+		a.add([]string{"prices", "default"}, fmt.Sprintf("prices: the default has no %s, so an unlisted %s costs as much "+
+			"as the most expensive one: add that to the default", strings.Join(missing, " or "), cmp.Or(p.By, "model")))
+	}
+}
+
+// pricedUnits returns a map whose keys are the units that any entry of p has.
+func pricedUnits(p *policy.Prices) map[string]int64 {
+	priced := map[string]int64{}
+	maps.Copy(priced, p.Default)
+	for _, prices := range p.Of {
+		maps.Copy(priced, prices)
+	}
+	return priced
 }

@@ -17,6 +17,8 @@ const (
 
 // Warnings returns the likely mistakes in set, in source order. text is the source from which set
 // was parsed, and name is its file name, for messages.
+//
+// These fail drossel doctor and users' tests, so a new check of released syntax belongs in Ambiguities.
 func Warnings(name string, text []byte, set *policy.Set) []policy.Problem {
 	if plain, err := yamltext.Plain(text); err == nil { // normalize as policy.Parse does
 		text = plain
@@ -46,7 +48,6 @@ func Warnings(name string, text []byte, set *policy.Set) []policy.Problem {
 	r.checkTierSpelling()
 	r.checkUnits()
 	r.checkPrices()
-	r.checkEndUsers()
 	r.checkRoutes()
 	for i := range r.def.Policies {
 		p := &r.def.Policies[i]

@@ -76,17 +76,6 @@ f:3:1: prices: there is no default, so an unlisted modle costs as much as the mo
 f:3:1: prices: "output_tokens" has no price, so it costs nothing: add it, with a price of 0 if that is intended
 f:3:10: attribute "modle" differs from "model" elsewhere in this file: did you mean "model"?
 f:3:55: unit "Input_tokens" differs from "input_tokens" elsewhere in this file: did you mean "input_tokens"? If not, list both in the top-level "units"`},
-		{"an incomplete default", `
-prices: {large: {input_tokens: 3}, default: {requests: 0}}
-policies:
-  a: {key: [x], limits: {price: 5/month}}`, "f:3:36: prices: the default has no input_tokens, so an unlisted model costs " +
-			"as much as the most expensive one: add that to the default"},
-		{"an end user without a tenant", `
-api_keys: {}
-policies:
-  a: {when: {end_user: present}, key: [tenant, end_user], limits: {requests: 5/s}}
-  b: {when: {end_user: present}, key: [end_user], limits: {requests: 5/s}}`, `f:6:34: policy "b": callers choose end_user, ` +
-			"so one tenant can use up the limits of another's users: write key: [tenant, end_user]"},
 		{"prices that say all", `
 prices: {large: {input_tokens: 3, output_tokens: 0}, default: {input_tokens: 2, output_tokens: 0}}
 policies:

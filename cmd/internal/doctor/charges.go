@@ -8,6 +8,8 @@ import (
 	"github.com/drossel-dev/drossel/node/overview"
 )
 
+// These findings are notes, because the charges are what the policy file says, and may be intended.
+
 // checkCharges reports usage that is charged to nobody, only as estimated, or never.
 func (f *findings) checkCharges(a *overview.Activity, set *policy.Set) {
 	if keys := set.APIKeys(); keys != nil && keys.Shadow {
@@ -16,11 +18,7 @@ func (f *findings) checkCharges(a *overview.Activity, set *policy.Set) {
 	}
 	for _, c := range a.Policies {
 		if p, err := set.Policy(c.Policy); err == nil && c.NoSubject > trial {
-			level := Note
-			if c.NoSubject > c.Matched/2 {
-				level = Warning
-			}
-			f.add(level, "usage", "",
+			f.add(Note, "usage", "",
 				fmt.Sprintf("Policy %q has billed %d requests to the subject %q.", c.Policy, c.NoSubject, policy.UnknownSubject),
 				fmt.Sprintf("Send the attribute %q, or correct the subject in the policy's usage.", p.SubjectAttribute()))
 		}
@@ -56,11 +54,11 @@ func (f *findings) checkPrices(models []overview.ModelActivity, set *policy.Set)
 		millions := float64(m.InputTokens+m.OutputTokens) / 1e6
 		switch {
 		case m.Guessed:
-			f.add(Warning, "prices", "",
+			f.add(Note, "prices", "",
 				fmt.Sprintf("%s lacks a price, so it was charged the highest in the file: %s in all, marked as estimated.", subject, m.Price),
 				"Add it to the prices, or complete the default. To refuse unlisted models, set allowed_models in llm_proxy.")
 		case price > 0 && price < millions*lowestPrice:
-			f.add(Warning, "prices", "", fmt.Sprintf("%s costs less than %v for a million tokens.", subject, lowestPrice),
+			f.add(Note, "prices", "", fmt.Sprintf("%s costs less than %v for a million tokens.", subject, lowestPrice),
 				fmt.Sprintf("Prices are per million tokens, not per token: check the entry %q.", m.Entry))
 		case m.Entry == "default" && m.Model != "" && len(prices.Of) > 0:
 			f.add(Note, "prices", "", subject+" matches no entry of the prices, so it has those of the default.",

@@ -6,6 +6,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/overview"
 )
 
 func TestAmbiguitiesAreNotesAndLossesWarnings(t *testing.T) {
@@ -26,5 +27,30 @@ func TestAmbiguitiesAreNotesAndLossesWarnings(t *testing.T) {
 	}
 	if notes != 1 || warnings != 1 {
 		t.Errorf("got %d notes and %d warnings, want one of each", notes, warnings)
+	}
+}
+
+func TestChargesAsWrittenAreNotes(t *testing.T) {
+	set, err := policy.Parse("f", []byte(`version: 1
+api_keys: {}
+prices: {tiny: {input_tokens: 0.000001}, default: {requests: 0}}
+policies: {api: {key: [end_user], usage: {subject: tenant}, limits: {price: 5/month}}}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var f findings
+	f.checkReview(Policies{"f", set})
+	f.checkCharges(&overview.Activity{Policies: []overview.PolicyActivity{{Policy: "api", Matched: 9, NoSubject: 9}}}, set)
+	f.checkPrices([]overview.ModelActivity{
+		{Model: "new", Entry: "default", Guessed: true, Price: "1"},
+		{Model: "tiny", Entry: "tiny", InputTokens: 1e6, Price: "0.000001"},
+	}, set)
+	if len(f.all) != 5 {
+		t.Errorf("got %+v, want five findings", f.all)
+	}
+	for _, x := range f.all {
+		if x.Level != Note {
+			t.Errorf("got %+v, want a note", x)
+		}
 	}
 }
