@@ -1,16 +1,19 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"sync"
 
 	"github.com/spf13/cobra"
 
+	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 )
@@ -57,9 +60,9 @@ func (n *limitNamer) warnf(format string, args ...any) {
 	}
 }
 
-// choose returns the key's only limit of a kind. Failing that, it warns and returns the limit that
-// the API would change, or "" if there is none.
-func (n *limitNamer) choose(p *policy.Policy, limits keyLimits, kind string) string {
+// choose returns the key's only limit of a kind, if amount fits it. Failing that, it returns the limit that
+// the API would change, with a warning, or "" if there is none.
+func (n *limitNamer) choose(p *policy.Policy, limits keyLimits, kind, amount string) string {
 	own := limitsOfVariant(p)
 	if len(limits.namesOf(kind)) == 0 && !slices.ContainsFunc(own.namesOf(kind), limits.has) {
 		limits = own // the key's limits are unknown, or an override has removed that one
@@ -75,9 +78,31 @@ func (n *limitNamer) choose(p *policy.Policy, limits keyLimits, kind string) str
 		n.warnOfDefault(usual, kind, fmt.Sprintf("the key's only %s, %q, has a condition", kind, only.Name))
 		return usual.Name
 	}
+	// An amount states no unit. Only its period shows that it is meant for a limit of another one.
+	usualUnit := cmp.Or(limits.named(usual.Name).Unit, usual.Unit, policy.Requests)
+	if only.Unit != usualUnit && periodOf(kind, amount) != periodOf(kind, only.Limit) {
+		n.warnOfDefault(usual, kind,
+			fmt.Sprintf("the key's only %s, %q, counts %s over another period", kind, only.Name, only.Unit))
+		return usual.Name
+	}
 	n.checkTiers(p, only.Name, kind)
 	n.checkUnit(limits, only, kind)
 	return only.Name
+}
+
+var periodPattern = regexp.MustCompile(`(?i)(?:/|\bper\b)([^,]*)`)
+
+// periodOf returns a rate or quota of 1 with the period of text, or the zero value if that is invalid. text
+// is an amount, or the description of a limit.
+func periodOf(kind, text string) (unit bucket.Limit) {
+	parse := policy.ParseRate
+	if kind == "quota" {
+		parse = policy.ParseQuota
+	}
+	if m := periodPattern.FindStringSubmatch(text); m != nil {
+		unit, _ = parse("1/" + m[1]) // the count may be a price, which these reject
+	}
+	return unit
 }
 
 // defaultLimit returns the limit that the API changes if none is named, or the zero value.
@@ -136,9 +161,9 @@ func (k overrideSpec) withName(policyName string, limits keyLimits, namer *limit
 		return k, err
 	case p == nil:
 	case k.quota != "":
-		k.name = namer.choose(p, limits, "quota")
+		k.name = namer.choose(p, limits, "quota", k.quota)
 	default:
-		k.name = namer.choose(p, limits, "rate")
+		k.name = namer.choose(p, limits, "rate", k.rate)
 	}
 	if p != nil && !k.isPatch() && k.name == p.Name { // a list implies that name
 		k.name = ""

@@ -48,11 +48,47 @@ policies:
   chat: {key: [tenant], limits: {requests: 1000/day, price: {quota: 10/month}}}
   files: {key: [tenant], limits: [{quota: 1000/month}, {name: export, rate: 5/min, when: {route: /export}}]}
   blocked: {key: [ip], limits: [{rate: 0/s, when: {ip: 203.0.113.7}}]}`)
-	run("override set chat ann --quota 5000/day", cli.ExitYes, `"price", whose unit is price`)
+	run("override set chat ann --quota 50/month", cli.ExitYes, `"price", whose unit is price`)
 
 	run("override set files ann --rate 0/s", cli.ExitYes, `only rate, "export", has a condition`, "after:  files: 0/s")
 	run("check files ann --attr route=/search", cli.ExitNo)
 
 	run("override set blocked 192.0.2.9 --rate 0/s", cli.ExitYes, "keeps its when")
 	run("check blocked 192.0.2.9", cli.ExitYes)
+}
+
+func TestUnnamedOverrideOfAnotherUnit(t *testing.T) {
+	run := liveNode(t, `version: 1
+prices: {default: {input_tokens: 2}}
+policies:
+  cap: {key: [tenant], limits: [{rate: 1000/d}, {name: budget, unit: price, quota: 50/month}]}
+  map: {key: [tenant], limits: {requests: 10/s, price: 100/month}}
+  tpm: {key: [tenant], limits: [{quota: 9/month}, {name: tokens, unit: input_tokens, rate: 1k/min}]}
+  paid: {key: [tenant], limits: [{unit: price, rate: 5/h}, {name: daily, quota: 9/day}]}`)
+	run("override set cap a --quota 5000/day", cli.ExitYes, "over another period",
+		"after:  cap: quota 5k/day; budget: quota 50/month")
+	run("override set cap b --quota 60.5/month", cli.ExitYes, "whose unit is price", "budget: quota 60.5/month")
+	run("override set tpm a --rate 5/s", cli.ExitYes, "after:  tpm: 5/s, burst 5; tokens: 1k/min")
+	run("override set tpm b --rate 5/s --burst 7", cli.ExitYes, "after:  tpm: 5/s, burst 7; tokens: 1k/min")
+	run("override set tpm c --rate 2k/60s", cli.ExitYes, "after:  tpm: quota 9/month; tokens: 2k/min")
+	run("override set paid a --quota 20/month", cli.ExitYes, "after:  paid: quota 20/month; daily: quota 9/day")
+	run("override set map a --quota 5000/day", cli.ExitNo)
+	run("override set map a --rate 7/min", cli.ExitYes, "after:  requests: 7/min")
+
+	folder(t, map[string]string{"day.csv": "key,quota\nc,50000/day\n", "month.csv": "key,quota\nc,200 per month\n"})
+	limits := func(name string) string { return run("policy explain --key c --policy "+name, cli.ExitYes).out }
+	for _, c := range []struct {
+		policy, file string
+		code         int
+		want         string
+	}{
+		{"cap", "day.csv", cli.ExitYes, "quota 50/month"},
+		{"map", "day.csv", cli.ExitNo, "quota 100/month"},
+		{"map", "month.csv", cli.ExitYes, "quota 200/month"},
+	} {
+		run("override import "+c.file+" --policy "+c.policy, c.code)
+		if got := limits(c.policy); !strings.Contains(got, c.want) {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
 }
