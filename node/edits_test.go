@@ -224,6 +224,32 @@ func TestLossChecks(t *testing.T) {
 	})
 }
 
+func TestRevertPassesLossChecks(t *testing.T) {
+	for _, edit := range planEdits {
+		if edit.harmless {
+			continue
+		}
+		t.Run(edit.name, func(t *testing.T) {
+			inShop(t, func(c *node.Config) { c.Ring.Partitions = 3 }, func(t *testing.T, s *shop) {
+				f := randomPlanFile(rand.New(rand.NewPCG(0, 0)))
+				f.limits = []planLimit{{"", "monthly"}, {"", "daily"}, {"rate", "rate"}}
+				f.wallet = []planLimit{{"", "credits"}}
+				former := f.String()
+				s.openBusiness(f, 0)
+				edit.apply(f, 0)
+				_, err := s.Apply(t.Context(), "f", f.String())
+				s.must(err)
+				_, err = s.AddCredits(t.Context(), policy.TopUp{Policy: "wallet", Key: "late", Amount: "5", ID: "pay_2"})
+				s.must(err)
+				_, err = s.Check(t.Context(), requestOfCustomer("", "late"))
+				s.must(err)
+				_, err = s.Apply(policy.WithLossCheck(t.Context(), policy.RefuseLostSettings), "f", former)
+				s.must(err)
+			})
+		})
+	}
+}
+
 func TestPaymentDuringMistakenEdit(t *testing.T) {
 	inShop(t, nil, func(t *testing.T, s *shop) {
 		const key = "a'; b"

@@ -35,6 +35,7 @@ An edit that detaches usage, overrides, balances, tiers or billing is reported o
 It is refused if it changes the implicit name of a durable limit that keys have used. At a
 terminal, so is a rename, or a change of key, unit, store or credits, that affects
 existing overrides, top-ups or holders of a tier. --accept-loss applies it anyway.
+Undoing such an edit within 24 hours is not refused.
 
 --dry-run validates the file with this program and compares it with the policies in
 effect. It does not check the members' versions or settings, such as --redis.

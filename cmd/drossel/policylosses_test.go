@@ -39,6 +39,17 @@ func TestCommandsReportLosses(t *testing.T) {
 	run("policy apply named", cli.ExitYes, `is now named "day"`)
 }
 
+func TestScriptRestoresFormerFile(t *testing.T) {
+	run := liveNode(t, editedFiles["old"])
+	folder(t, editedFiles)
+	run("check api ann --cost 3", cli.ExitYes)
+	run("policy apply moved --accept-loss", cli.ExitYes, lostQuota)
+	run("check api bob", cli.ExitYes)
+	run("policy apply old", cli.ExitYes)
+	run("check api ann", cli.ExitYes, "1 of 5 left")
+	run("policy apply moved", cli.ExitNo, lostQuota)
+}
+
 func TestRefusalDoesNotBlameTheVersion(t *testing.T) {
 	const start = "version: 1\npolicies:\n  api: {key: [user], limits: ["
 	run := liveNode(t, start+"{quota: 5/month, starts: 3}]}")

@@ -32,7 +32,11 @@ type edit struct {
 	before *policy.Set
 	at     time.Time
 	losses []review.Loss // from before to the current policies
+	// reported is set if it is no finding, and only remembered for WithoutUndone.
+	reported bool
 }
+
+func (e edit) isFinding(now time.Time) bool { return !e.reported && now.Sub(e.at) < ReportFor }
 
 // Record returns the journal after the policies of the named source have changed, and the losses of
 // that change.
@@ -48,19 +52,49 @@ func (j Journal) Record(name string, before, after *policy.Set, now time.Time) (
 		if now.Sub(e.at) >= ReportFor {
 			continue
 		}
-		had := len(review.Changes(name, e.before, before))
 		e.losses = review.Changes(name, e.before, after)
-		repairs = repairs || len(e.losses) < had
 		if len(e.losses) == 0 { // the later edits started from the mistake
+			repairs = true
 			break
 		}
 		open = append(open, e)
 	}
-	if len(losses) > 0 && !repairs {
-		open = append(open, edit{before, now, losses})
+	if !repairs && len(j.WithoutUndone(losses, before, after, now)) > 0 {
+		open = append(open, edit{before: before, at: now, losses: losses})
 	}
 	j.edits = slices.Delete(open, 0, max(len(open)-maxEdits, 0))
 	return j, losses
+}
+
+// Reported returns the journal without findings. Its edits can still be undone.
+func (j Journal) Reported() Journal {
+	j.edits = slices.Clone(j.edits)
+	for i := range j.edits {
+		j.edits[i].reported = true
+	}
+	return j
+}
+
+// WithoutUndone returns the losses of replacing current with next, except for those that undo a recent
+// edit. What was used since that edit is detached too, but that is the price of repairing it.
+func (j Journal) WithoutUndone(losses []review.Loss, current, next *policy.Set, now time.Time) []review.Loss {
+	losses = slices.Clone(losses)
+	for _, e := range j.edits {
+		if len(losses) == 0 || now.Sub(e.at) >= ReportFor {
+			continue
+		}
+		remaining := review.Changes("", e.before, next)
+		if len(remaining) >= len(review.Changes("", e.before, current)) {
+			continue
+		}
+		ofRevert := review.Changes("", current, e.before)
+		losses = slices.DeleteFunc(losses, func(l review.Loss) bool {
+			samePolicy := func(x review.Loss) bool { return x.Policy == l.Policy }
+			sameState := func(x review.Loss) bool { return samePolicy(x) && x.Name == l.Name }
+			return slices.ContainsFunc(ofRevert, sameState) && !slices.ContainsFunc(remaining, samePolicy)
+		})
+	}
+	return losses
 }
 
 // RecordCredits returns the journal with the credit limits that after no longer has.
@@ -84,7 +118,7 @@ func (j Journal) Findings(now time.Time) []string {
 	seen := map[review.Loss]bool{}
 	for _, e := range j.edits {
 		for _, l := range e.losses {
-			if now.Sub(e.at) < ReportFor && !seen[l] {
+			if e.isFinding(now) && !seen[l] {
 				seen[l] = true
 				all = append(all, l)
 			}
@@ -96,7 +130,7 @@ func (j Journal) Findings(now time.Time) []string {
 // Originals returns the policy texts from before the recent edits that are not undone.
 func (j Journal) Originals(now time.Time) (texts []string) {
 	for _, e := range j.edits {
-		if now.Sub(e.at) < ReportFor {
+		if e.isFinding(now) {
 			texts = append(texts, e.before.Text())
 		}
 	}
@@ -115,6 +149,7 @@ func Lines(losses []review.Loss) (lines []string) {
 }
 
 type storedJournal struct {
+	Reported      []storedEdit    `json:"reported,omitempty"` // these precede Edits
 	Edits         []storedEdit    `json:"edits,omitempty"`
 	FormerCredits []credits.Limit `json:"former_credits,omitempty"`
 }
@@ -131,7 +166,12 @@ func (j Journal) Encode() string {
 	}
 	s := storedJournal{FormerCredits: j.FormerCredits}
 	for _, e := range j.edits {
-		s.Edits = append(s.Edits, storedEdit{e.before.Text(), e.at})
+		stored := storedEdit{e.before.Text(), e.at}
+		if e.reported {
+			s.Reported = append(s.Reported, stored)
+		} else {
+			s.Edits = append(s.Edits, stored)
+		}
 	}
 	text, _ := json.Marshal(s) // it has only strings and recent times
 	return string(text)
@@ -145,9 +185,9 @@ func Decode(text string) Journal {
 		return Journal{}
 	}
 	j := Journal{FormerCredits: s.FormerCredits}
-	for _, e := range s.Edits {
+	for i, e := range slices.Concat(s.Reported, s.Edits) {
 		if set, err := policy.Parse("policies", []byte(e.Before)); err == nil {
-			j.edits = append(j.edits, edit{before: set, at: e.At})
+			j.edits = append(j.edits, edit{before: set, at: e.At, reported: i < len(s.Reported)})
 		}
 	}
 	return j

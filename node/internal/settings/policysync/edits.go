@@ -67,6 +67,18 @@ func (s *Syncer) recordOwnEdit(before *policy.Set) {
 	s.saveEdits()
 }
 
+// journalAfter returns the journal for a revision that puts set into force. The caller holds mu.
+func (s *Syncer) journalAfter(e *policy.Edition, set *policy.Set) edits.Journal {
+	state := s.State()
+	journal := edits.Journal{FormerCredits: state.Edits.FormerCredits}
+	// The file of a node that joins later need not be what the revision has replaced.
+	if state.InForce() != nil || !e.Time.Before(s.created.Truncate(time.Millisecond)) {
+		journal, _ = state.Edits.Record(e.Name, state.Set, set, e.Time)
+	}
+	// The caller of a revision gets its report, and the findings about the node's own source are obsolete.
+	return journal.Reported().RecordCredits(state.Set, set)
+}
+
 func (s *Syncer) logLosses(losses []review.Loss) {
 	for _, line := range edits.Lines(losses) {
 		s.cfg.Logger.WarnContext(logflood.Always(), "a policy edit has detached usage, settings or billing; "+
@@ -156,5 +168,5 @@ func (s *Syncer) reviewRevision(ctx context.Context, e *policy.Edition, set *pol
 	if len(losses) == 0 || s.cfg.Guard == nil || e.Withdrawn || e.Back != 0 {
 		return losses, nil
 	}
-	return losses, s.cfg.Guard(ctx, state.Set, losses)
+	return losses, s.cfg.Guard(ctx, state.Set, state.Edits.WithoutUndone(losses, state.Set, set, time.Now()))
 }

@@ -1,6 +1,7 @@
 package policysync
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/settings/edits"
+	"github.com/drossel-dev/drossel/node/review"
 )
 
 const (
@@ -116,4 +118,75 @@ func TestNodeWithoutDiskComparesWithPeer(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestRevertIsNotRefused(t *testing.T) {
+	const (
+		moved      = "{rate: 1/s}, {rate: 9/min}, {quota: 5/month}"
+		raised     = "{rate: 2/s}, {quota: 7/month}"
+		wasRefused = true
+	)
+	type step struct{ how, limits string }
+	mistake := step{"accept", mistakenLimits}
+	for name, c := range map[string]struct {
+		steps  []step
+		limits string
+		want   bool
+	}{
+		"mistake":                {nil, mistakenLimits, wasRefused},
+		"first revision":         {[]step{mistake}, originalLimits, !wasRefused},
+		"later revision":         {[]step{{"accept", "{quota: 6/month}"}, mistake}, "{quota: 6/month}", !wasRefused},
+		"other amount":           {[]step{mistake}, "{quota: 8/month}", !wasRefused},
+		"printed remedy":         {[]step{mistake}, repairedLimits, !wasRefused},
+		"after a harmless edit":  {[]step{mistake, {"accept", raised}}, originalLimits, !wasRefused},
+		"after two mistakes":     {[]step{mistake, {"accept", moved}}, originalLimits, !wasRefused},
+		"after a restart":        {[]step{mistake, {"restart", originalLimits}}, originalLimits, !wasRefused},
+		"reloaded":               {[]step{{"reload", mistakenLimits}}, originalLimits, !wasRefused},
+		"reloaded and applied":   {[]step{{"reload", mistakenLimits}, mistake}, originalLimits, !wasRefused},
+		"moved further":          {[]step{mistake}, moved, wasRefused},
+		"repeated mistake":       {[]step{mistake, {"accept", originalLimits}}, mistakenLimits, wasRefused},
+		"established":            {[]step{mistake, {"wait", ""}}, originalLimits, wasRefused},
+		"overruled file":         {[]step{{"accept", originalLimits}, {"reload", mistakenLimits}}, mistakenLimits, wasRefused},
+		"file of a later joiner": {[]step{{"accept", originalLimits}, {"join", mistakenLimits}}, mistakenLimits, wasRefused},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				network := newNetwork()
+				disk := &editDisk{Store: peersOf{network, "a"}}
+				s := network.boot(t, "a", disk, fileWith(t, "api", originalLimits))
+				for _, step := range c.steps {
+					time.Sleep(time.Second)
+					var err error
+					switch step.how {
+					case "accept":
+						_, err = s.Apply(t.Context(), "f", fileWith(t, "api", step.limits).Set.Text(), true)
+					case "reload":
+						err = s.SetOwn(fileWith(t, "api", step.limits))
+					case "restart":
+						s = network.boot(t, "a", disk, fileWith(t, "api", step.limits))
+					case "join":
+						s = network.boot(t, "b", nil, fileWith(t, "api", step.limits))
+					case "wait":
+						time.Sleep(edits.ReportFor)
+					}
+					if err != nil {
+						t.Fatal(err)
+					}
+				}
+				s.cfg.Guard = func(_ context.Context, _ *policy.Set, losses []review.Loss) error {
+					if len(losses) > 0 {
+						return policy.ErrLoss
+					}
+					return nil
+				}
+				_, err := s.Apply(t.Context(), "f", fileWith(t, "api", c.limits).Set.Text(), true)
+				if errors.Is(err, policy.ErrLoss) != c.want {
+					t.Errorf("got %v", err)
+				}
+				if _, err := s.Withdraw(t.Context()); err != nil || s.State().Losses() != nil {
+					t.Errorf("after a withdrawal: %v, and the findings %q", err, s.State().Losses())
+				}
+			})
+		})
+	}
 }

@@ -252,8 +252,7 @@ func (s *Syncer) adopt(e policy.Edition, set *policy.Set) (adopted, persisted bo
 		return false, false, nil
 	}
 	next.remember(e)
-	// The caller of a revision gets its report, and the findings about the node's own source are obsolete.
-	next.Edits = edits.Journal{FormerCredits: next.Edits.FormerCredits}.RecordCredits(next.Set, next.policiesOf(set).Set)
+	next.Edits = s.journalAfter(&e, next.policiesOf(set).Set)
 	if err := s.use(&next, next.policiesOf(set)); err != nil {
 		s.Refused.Add(1)
 		return false, false, err
