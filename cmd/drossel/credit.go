@@ -44,7 +44,8 @@ outcome is unknown: repeat the command with the same --id.`,
 				in["parts"] = parts
 			}
 			var res policy.TopUpResult
-			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/credits", in, &res); err != nil {
+			err := client{addr}.askWithin(cmd.Context(), slowAskTimeout, http.MethodPost, "/v1/credits", in, &res)
+			if err != nil {
 				return err
 			}
 			if res.Warning != "" {

@@ -249,10 +249,10 @@ func changeOverride(cmd *cobra.Command, addr string, args []string, limits json.
 	if limits != nil {
 		method, in = http.MethodPut, limits
 	}
-	err := c.ask(cmd.Context(), method, overridePath(args), in, &out)
+	err := c.askWithin(cmd.Context(), slowAskTimeout, method, overridePath(args), in, &out)
 	if limits != nil && err != nil {
 		if limits, err = c.withoutKeepOthers(cmd.Context(), args[0], limits, explainUnknownField(err)); err == nil {
-			err = c.ask(cmd.Context(), method, overridePath(args), limits, &out)
+			err = c.askWithin(cmd.Context(), slowAskTimeout, method, overridePath(args), limits, &out)
 		}
 	}
 	if err != nil {

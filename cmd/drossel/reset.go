@@ -44,10 +44,10 @@ Exit codes: 0 the usage was cleared, 1 the key had none or the input is invalid,
 			}
 			var res policy.ResetResult
 			c := client{addr}
-			err = c.ask(cmd.Context(), http.MethodPost, "/v1/reset", in, &res)
+			err = c.askWithin(cmd.Context(), slowAskTimeout, http.MethodPost, "/v1/reset", in, &res)
 			if c.isInlineName(cmd.Context(), err, args) {
 				in["inline"] = true
-				err = c.ask(cmd.Context(), http.MethodPost, "/v1/reset", in, &res)
+				err = c.askWithin(cmd.Context(), slowAskTimeout, http.MethodPost, "/v1/reset", in, &res)
 			}
 			if err != nil {
 				return err
