@@ -1,6 +1,6 @@
 // Package arch enforces the project's conventions as tests: which packages may import which, where
-// a clock may be read, what must be documented, which names are exported, and which files may be at
-// the top of the repository.
+// a clock may be read, what must be documented, which names are exported or sent between nodes, and
+// which files may be at the top of the repository.
 //
 // The rules are checked on the files that git tracks, and each rule has a test that it detects a
 // violation. A new package is rejected until its allowed imports are listed in imports_test.go.
