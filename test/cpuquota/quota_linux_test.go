@@ -9,7 +9,11 @@ import (
 	"github.com/drossel-dev/drossel/ring"
 )
 
-const probeInterval = 150 * time.Millisecond
+const (
+	probeInterval = 150 * time.Millisecond
+	// saturatedWait is how long requests queue in a saturated instance: 100 of 10 ms each, at 500m.
+	saturatedWait = 2 * time.Second
+)
 
 func (f *fleet) wantAtMost(percent int, r result) {
 	f.t.Helper()
@@ -75,7 +79,11 @@ func TestNewInstanceServes(t *testing.T) {
 		added := f.start()
 		added.group.limit(f.millicores)
 		f.await("the new instance", func() bool { return f.serveIfReady(added) })
-		t.Logf("ready after %v", time.Since(began).Round(time.Millisecond))
+		took := time.Since(began).Round(time.Millisecond)
+		t.Logf("ready after %v", took)
+		if bound := 12 * saturatedWait; took > bound { // as How it works states
+			t.Errorf("want at most %v", bound)
+		}
 		f.await("its partitions", func() bool { return f.report(added).Open > 0 })
 	}))
 	stop()
@@ -122,24 +130,29 @@ func TestRollout(t *testing.T) {
 	t.Logf("it took %v", time.Since(began).Round(time.Second))
 }
 
-// TestCrash measures how long the keys of a killed instance have no owner.
+// TestCrash checks that the keys of a killed instance are refused no longer than the guarantees state.
 func TestCrash(t *testing.T) {
 	for _, load := range []string{"idle", "saturated"} {
 		t.Run(load, func(t *testing.T) {
 			f := newFleet(t, setup{size: 3, millicores: 500})
 			interval := 10 * time.Millisecond
+			bound := 500 * time.Millisecond // the lease of 0.4 s, and the election of heirs
 			if load == "saturated" {
 				interval = probeInterval
+				bound = 16*time.Second + 5*saturatedWait // the longest lease, and a few round trips
 				defer f.saturate(f.pods...)()
 			}
 			<-time.After(5 * time.Second)
 			f.withdraw(f.pods[0])
 			f.pods[0].Process.Kill()
-			f.probe(interval, func() {
+			r := f.probe(interval, func() {
 				f.await("the takeover", func() bool {
 					return f.report(f.pods[1]).Open+f.report(f.pods[2]).Open == ring.DefaultPartitions
 				})
 			})
+			if r.lastRefusal > bound {
+				t.Errorf("want no refusal after %v", bound)
+			}
 			f.wantAtMost(2, f.probe(interval, lasting(2*time.Second)))
 		})
 	}

@@ -13,6 +13,7 @@ import (
 
 // TestCrash: a crash costs what the owner had debited since its last snapshot, and never more than a burst.
 func TestCrash(t *testing.T) {
+	const takeoverBound = 500 * time.Millisecond // the lease of 0.4 s, and the election of heirs
 	for seed := uint64(1); seed <= uint64(machine.Seeds(1, 2, 5)); seed++ {
 		synctest.Test(t, func(t *testing.T) {
 			f := newFleet(t, seed, fleetGroups(), nil)
@@ -24,7 +25,15 @@ func TestCrash(t *testing.T) {
 			time.Sleep(3 * time.Second)
 			f.fault(false)
 			f.crash(name(int(seed) % 3))
-			time.Sleep(3 * time.Second)
+			time.Sleep(takeoverBound)
+			open := 0
+			for _, m := range f.living() {
+				open += m.Stats().Ownership.Open
+			}
+			if all := f.living()[0].Stats().Partitions; open != all {
+				t.Errorf("%v after the crash, %d of %d partitions have an owner", takeoverBound, open, all)
+			}
+			time.Sleep(3*time.Second - takeoverBound)
 			f.start(name(int(seed) % 3))
 			took := f.settle()
 			time.Sleep(time.Second)
