@@ -27,6 +27,7 @@ type Gossip struct {
 	log        *asyncLog
 	keyring    *memberlist.Keyring // nil if gossip is not encrypted
 	list       *memberlist.Memberlist
+	dials      *dialRecorder // the transport of list
 	resolver   resolver
 	seeds      []seed
 	book       *addressBook // nil if no addresses are stored

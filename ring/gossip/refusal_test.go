@@ -6,6 +6,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -31,10 +33,12 @@ func TestOtherProgramsDoNotRefuse(t *testing.T) {
 				c.Close()
 			}
 		}()
-		cfg, _ := config("a", 1, "dns:///"+l.Addr().String())
-		_, err = run(t, cfg).Join(t.Context())
-		if err == nil || errors.Is(err, ErrRefused) || errors.Is(err, syscall.ECONNREFUSED) {
-			t.Errorf("a program that %s: %v", name, err)
+		for _, scheme := range []string{"", "dns:///"} {
+			cfg, _ := config("a", 1, scheme+l.Addr().String())
+			_, err = run(t, cfg).Join(t.Context())
+			if err == nil || errors.Is(err, ErrRefused) || errors.Is(err, syscall.ECONNREFUSED) {
+				t.Errorf("a program that %s at %s: %v", name, cfg.Seeds[0], err)
+			}
 		}
 		l.Close()
 	}
@@ -47,11 +51,29 @@ func discardFor(c net.Conn, d time.Duration) {
 }
 
 func TestClosedPortKeepsItsError(t *testing.T) {
-	addr := machine.ClosedAddr(t)
-	cfg, _ := config("a", 1, "dns:///"+addr)
-	_, err := run(t, cfg).Join(t.Context())
-	if dial, ok := errors.AsType[*net.OpError](err); !ok || dial.Addr.String() != addr || dial.Timeout() {
-		t.Errorf("got %v, want the error of dialing %s", err, addr)
+	for _, scheme := range []string{"", "dns:///"} {
+		addrs := slices.Compact([]string{machine.ClosedAddr(t), machine.ClosedAddr(t)})
+		cfg, _ := config("a", 1, scheme+addrs[0], scheme+addrs[len(addrs)-1])
+		_, err := run(t, cfg).Join(t.Context())
+		joined, ok := err.(interface{ Unwrap() []error })
+		if !ok || len(joined.Unwrap()) != len(addrs) {
+			t.Fatalf("got %v, want an error for each of %q", err, cfg.Seeds)
+		}
+		for i, err := range joined.Unwrap() {
+			dial, ok := errors.AsType[*net.OpError](err)
+			if !ok || dial.Addr.String() != addrs[i] || !errors.Is(dial, syscall.ECONNREFUSED) {
+				t.Errorf("got %v, want the refused connection to %s", err, cfg.Seeds[i])
+			}
+		}
+	}
+}
+
+func TestClosedPortOnWindows(t *testing.T) {
+	for errno, want := range map[syscall.Errno]bool{wsaConnRefused: true, syscall.ETIMEDOUT: false} {
+		err := target{}.unreachable(&net.OpError{Op: "dial", Err: os.NewSyscallError("connectex", errno)})
+		if dial, ok := errors.AsType[*net.OpError](err); !ok || errors.Is(dial, syscall.ECONNREFUSED) != want {
+			t.Errorf("errno %d: got %v, want a closed port: %t", uintptr(errno), err, want)
+		}
 	}
 }
 

@@ -85,7 +85,8 @@ func start(cfg Config, s testHooks) (_ *Gossip, err error) {
 	conf.Keyring = g.keyring
 	d := &delegate{roster: g.roster, log: g.log, fingerprint: cfg.Fingerprint, seeds: cfg.Seeds}
 	transport = newEnvelopeTransport(transport, cfg.Self, &d.recipients)
-	conf.Transport = transport
+	g.dials = newDialRecorder(transport)
+	conf.Transport = g.dials
 	conf.ProtocolVersion = envelopeVersion
 	if slices.ContainsFunc(addrs.seeds, seed.isService) {
 		conf.ProtocolVersion = processVersion
