@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,6 +18,8 @@ import (
 const (
 	updateTimeout = 2 * time.Second
 	leaveTimeout  = 5 * time.Second
+	// aloneInterval is how often a broadcast checks whether any other member remains.
+	aloneInterval = 10 * time.Millisecond
 )
 
 // A Gossip is one process's participation in the gossip protocol. All methods are safe for
@@ -68,9 +71,9 @@ func (g *Gossip) Plain(string) (boot uint64, plain bool) { return 0, false }
 // Addr returns the advertised ip:port.
 func (g *Gossip) Addr() string { return g.self.advertised.String() }
 
-// SetState publishes the state of this node. It returns when the update has been broadcast, after 2
-// s, or when ctx is done. After any error but ErrClosed the state is still set, and reaches the
-// other nodes with the next full state exchange, within 15 s.
+// SetState publishes the state of this node. It returns when the update has been broadcast, when no
+// other member remains, after 2 s, or when ctx is done. After any error but ErrClosed the state is
+// still set, and reaches the other nodes with the next full state exchange, within 15 s.
 func (g *Gossip) SetState(ctx context.Context, state ring.State) error {
 	if state < ring.Joining || state > ring.Leaving {
 		return fmt.Errorf("%w: state %d is not joining, active or leaving", ErrConfig, uint8(state))
@@ -96,19 +99,38 @@ func (g *Gossip) publish(ctx context.Context, change func()) error {
 		g.publishing.Lock()
 		defer g.publishing.Unlock()
 		change()
-		return g.list.UpdateNode(updateTimeout)
+		return g.broadcast(g.list.UpdateNode, updateTimeout)
 	})
 }
 
-// Leave announces that this node is leaving. It returns when that has been broadcast, after 5 s, or
-// when ctx is done. A failed broadcast is only logged, because the other nodes will detect the
-// departure anyway.
+// broadcast calls send, which waits until memberlist has attached a message to enough packets.
+//
+// If the last other member leaves meanwhile, memberlist sends no more packets, and send would wait for the whole
+// timeout. That wait cannot be cancelled, so this node supplies the packets by pinging itself.
+func (g *Gossip) broadcast(send func(timeout time.Duration) error, timeout time.Duration) error {
+	sent := make(chan error, 1)
+	go func() { sent <- send(timeout) }()
+	for {
+		select {
+		case err := <-sent:
+			return err
+		case <-time.After(aloneInterval):
+		}
+		if g.roster.isAlone() {
+			_, _ = g.list.Ping("", net.UDPAddrFromAddrPort(g.self.advertised)) // an unanswered one counts too
+		}
+	}
+}
+
+// Leave announces that this node is leaving. It returns when that has been broadcast, when no other
+// member remains, after 5 s, or when ctx is done. A failed broadcast is only logged, because the
+// other nodes will detect the departure anyway.
 //
 // The node still relays gossip afterwards, but cannot join again. Wait about a second before Close,
 // so that the announcement spreads. After Close, the error wraps ErrClosed.
 func (g *Gossip) Leave(ctx context.Context) error {
 	g.advanceTo(left)
-	err := g.await(ctx, left, func() error { return g.list.Leave(leaveTimeout) })
+	err := g.await(ctx, left, func() error { return g.broadcast(g.list.Leave, leaveTimeout) })
 	if errors.Is(err, ErrClosed) {
 		return fmt.Errorf("leave: %w", err)
 	}

@@ -4,9 +4,13 @@ import (
 	"context"
 	"errors"
 	"net"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
+	"time"
+
+	"github.com/hashicorp/memberlist"
 
 	"github.com/drossel-dev/drossel/ring"
 )
@@ -99,6 +103,49 @@ func TestLeaveIsSeen(t *testing.T) {
 	}
 	if err := b.Leave(t.Context()); err != nil {
 		t.Errorf("a second Leave: %v", err)
+	}
+}
+
+// besideLastMember returns a node that sends no packets by itself, so that its broadcasts stay pending, and the
+// only other member.
+func besideLastMember(t *testing.T) (quiet *Gossip, log *record, last *Gossip) {
+	cfg, log := config("a", 1)
+	quiet = runWith(t, cfg, testHooks{tune: func(conf *memberlist.Config) {
+		conf.GossipInterval = 0
+		conf.ProbeInterval = time.Hour
+	}})
+	cfg, _ = config("b", 1, quiet.Addr())
+	last = runWith(t, cfg, testHooks{tune: func(conf *memberlist.Config) {
+		brisk(conf)
+		conf.ProbeInterval = time.Hour // an acknowledgement would carry the broadcast
+	}})
+	join(t, last, 1)
+	await(t, quiet, "a/1 joining", "b/1 joining")
+	return quiet, log, last
+}
+
+func TestSetStateEndsWhenNobodyRemains(t *testing.T) {
+	a, _, b := besideLastMember(t)
+	published := make(chan error, 1)
+	go func() { published <- a.SetState(t.Context(), ring.Leaving) }()
+	await(t, a, "a/1 leaving", "b/1 joining")
+	if err := errors.Join(b.Leave(t.Context()), <-published); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestLeaveEndsWhenNobodyRemains(t *testing.T) {
+	a, log, b := besideLastMember(t)
+	left := make(chan error, 1)
+	go func() { left <- a.Leave(t.Context()) }()
+	for a.list.NumMembers() > 1 { // until the announcement is pending
+		runtime.Gosched()
+	}
+	if err := errors.Join(b.Leave(t.Context()), <-left, a.Close()); err != nil {
+		t.Error(err)
+	}
+	if log.holds([]string{"may not have been notified"}) {
+		t.Errorf("Leave has waited for its timeout:\n%s", log)
 	}
 }
 

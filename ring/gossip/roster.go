@@ -40,6 +40,13 @@ func (r *roster) list() []ring.Member {
 	return slices.SortedFunc(maps.Values(byID), func(a, b ring.Member) int { return strings.Compare(a.ID, b.ID) })
 }
 
+// isAlone reports whether no other process is a member.
+func (r *roster) isAlone() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.others) == 0
+}
+
 // local returns this node's current record.
 func (r *roster) local() ring.Member {
 	r.mu.Lock()
