@@ -228,39 +228,6 @@ func TestNewcomerThatNeedsStoredKeys(t *testing.T) {
 	})
 }
 
-// TestNewcomersThatNeedStoredKeys has two that reach each other. Their own cluster would reject every API key.
-func TestNewcomersThatNeedStoredKeys(t *testing.T) {
-	for _, then := range []string{"the port opens", "Heal passes"} {
-		life(t, then, func(t *testing.T, d *deployment) {
-			d.dns = dnsBehavior{}
-			d.dials = true
-			r := withFile(t, "{version: 1, api_keys: {required: true}, policies: {api: {key: [tenant], limits: [{rate: 1/s}]}}}")
-			d.scaleUp(1, r)
-			newcomers := []*pod{d.create(r, time.Second), d.create(r, time.Second)}
-			d.partition(newcomers...)
-			d.pending.Wait()
-			wantReady := func(want bool) {
-				t.Helper()
-				for _, p := range newcomers {
-					if err := d.get(p.name).Ready(); (err == nil) != want {
-						t.Errorf("%s: Ready returns %v, want ready = %t", p.name, err, want)
-					}
-				}
-			}
-			time.Sleep(time.Minute)
-			wantReady(false)
-			if then == "Heal passes" {
-				time.Sleep(5 * time.Minute)
-				wantReady(true)
-			}
-			d.partition()
-			time.Sleep(time.Minute)
-			d.converge(10 * time.Second)
-			wantReady(true)
-		})
-	}
-}
-
 // TestNewcomersWithOwnCluster also crashes an owner afterwards, whose heir must not use the newcomers' former counts.
 func TestNewcomersWithOwnCluster(t *testing.T) {
 	life(t, "larger", func(t *testing.T, d *deployment) {

@@ -26,10 +26,12 @@ const whyNeeded = "its policies need stored API keys or fail closed, and a liste
 // Detached reports whether this node is ready although it has never joined a cluster. Its fallbacks decide.
 func (r *Router) Detached() bool { return r.joined.detached.Load() && !r.joined.done.Load() }
 
-// Ready is like Joined, but returns nil for a detached node too.
+// Ready is like Joined, but returns nil for a detached node too, and an error while the node AwaitsKeys.
 func (r *Router) Ready() error {
 	err := r.Joined()
 	switch {
+	case err == nil && r.AwaitsKeys():
+		return errAwaitsKeys
 	case err == nil, r.joined.detached.Load():
 		return nil
 	case r.joined.needed.Load():
@@ -61,7 +63,6 @@ func (d detacher) start(ctx context.Context) {
 func (d detacher) run(ctx context.Context) {
 	clock.Sleep(ctx, d.cfg.JoinTimeout-lookupTimeout-d.cl.Elapsed())
 	due := d.cfg.JoinTimeout + detachDelay
-	unknown := 0
 	for ctx.Err() == nil {
 		reason := d.Joined()
 		if reason == nil {
@@ -71,18 +72,14 @@ func (d detacher) run(ctx context.Context) {
 			}
 			break
 		}
-		if listed, ok := d.countAddresses(ctx); ok {
-			unknown = countUnknown(listed)
-		}
-		hold := d.holdsFounding(unknown)
-		d.partitions.Step(func(_ bucket.Instant, m *ownership.Machine) { m.HoldFounding(hold) })
+		d.countAddresses(ctx)
 		switch now := d.cl.Elapsed(); {
 		case d.joined.detached.Load(): // it stays ready, whatever starts beside it
 			clock.Sleep(ctx, slowCensusPause)
 		case d.isMisconfigured():
 			due = max(due, now+detachDelay)
 		case now < due:
-		case d.awaitsCluster(unknown):
+		case d.awaitsCluster():
 			if !d.joined.needed.Swap(true) {
 				d.cl.Log.Warn("this node stays unready, so that it replaces no working instance: "+whyNeeded+
 					"; check the gossip and peer ports of the addresses that Join lists", "reason", reason.Error())
@@ -126,32 +123,19 @@ func (d detacher) isMisconfigured() bool {
 
 // awaitsCluster reports whether this node must stay unready because it would admit nothing, while a cluster
 // may run at a silent address. A rollout would replace that cluster, and its stored API keys would be lost.
-// unknown is the number of listed addresses without a known node.
-func (d detacher) awaitsCluster(unknown int) bool {
+func (d detacher) awaitsCluster() bool {
 	if d.cfg.NeedsCluster == nil || !d.cfg.NeedsCluster() {
 		return false
 	}
 	runs, unreachable := d.otherInstances()
-	switch {
-	case !unreachable && unknown <= closedPorts(*d.joined.seeds.Load()): // no address is silent
+	if !unreachable && !d.hasSilentAddress() {
 		return false
-	case runs, d.cfg.Heal < 0:
-		return true
 	}
-	return d.cl.Elapsed() < d.cfg.Heal // a dead address must not keep the service down
+	return runs || !d.hasOutwaitedSilence()
 }
 
-// holdsFounding reports whether this node must found no cluster with other new nodes. That cluster would reject
-// all the API keys of one that runs at a silent address.
-func (d detacher) holdsFounding(unknown int) bool {
-	switch {
-	case d.cfg.NeedsStoredKeys == nil, !d.cfg.NeedsStoredKeys():
-		return false
-	case d.joined.accounted.Load(), unknown <= closedPorts(*d.joined.seeds.Load()): // no address is silent
-		return false
-	}
-	return d.cfg.Heal < 0 || d.cl.Elapsed() < d.cfg.Heal // a dead address must not keep the service down
-}
+// hasOutwaitedSilence reports whether Heal has passed. A dead address must not keep the service down.
+func (r *Router) hasOutwaitedSilence() bool { return r.cfg.Heal >= 0 && r.cl.Elapsed() >= r.cfg.Heal }
 
 // otherInstances reports whether another instance is known to run, and whether the peer port of one is silent.
 func (d detacher) otherInstances() (runs, unreachable bool) {
@@ -167,29 +151,26 @@ func (d detacher) otherInstances() (runs, unreachable bool) {
 	return runs, unreachable
 }
 
-// closedPorts counts the addresses in an error of Membership.Join at which nothing listens.
-func closedPorts(err error) (n int) {
-	for _, err := range eachError(err) {
-		if _, ok := closedPort(err); ok {
-			n++
+// hasSilentAddress reports whether the latest listing has an address with neither a known node nor a closed port.
+func (r *Router) hasSilentAddress() bool {
+	listed, _ := r.joined.listing.Load().(map[netip.AddrPort]string)
+	closed := make(map[netip.AddrPort]bool)
+	for _, err := range eachError(*r.joined.seeds.Load()) {
+		if addr, ok := closedPort(err); ok {
+			closed[addr] = true
 		}
 	}
-	return n
-}
-
-func countUnknown(listed map[netip.AddrPort]string) (n int) {
-	for _, id := range listed {
-		if id == "" {
-			n++
+	for addr, id := range listed {
+		if id == "" && !closed[addr] {
+			return true
 		}
 	}
-	return n
+	return false
 }
 
-// countAddresses gives each listed address a share of the limits. While the seeds cannot be resolved, the last
-// answer applies, or else one address for each seed. It returns the listing, if there is one.
-func (d detacher) countAddresses(ctx context.Context) (listed map[netip.AddrPort]string, ok bool) {
-	dir, ok := d.membership.(directory)
+// lookUpAddresses resolves the seeds. If that succeeds, it records the listing and returns it.
+func (r *Router) lookUpAddresses(ctx context.Context) (listed map[netip.AddrPort]string, ok bool) {
+	dir, ok := r.membership.(directory)
 	if !ok {
 		return nil, false
 	}
@@ -197,10 +178,24 @@ func (d detacher) countAddresses(ctx context.Context) (listed map[netip.AddrPort
 	defer cancel()
 	listed, err := dir.Listing(ctx)
 	if err != nil {
+		return nil, false
+	}
+	r.joined.listing.Store(listed)
+	return listed, true
+}
+
+// countAddresses gives each listed address a share of the limits. While the seeds cannot be resolved, the last
+// answer applies, or else one address for each seed.
+func (d detacher) countAddresses(ctx context.Context) {
+	if _, ok := d.membership.(directory); !ok {
+		return
+	}
+	listed, ok := d.lookUpAddresses(ctx)
+	if !ok {
 		if d.cl.View().Listed.Nodes == 0 {
 			d.setShare(cluster.Share{Nodes: len(d.cfg.Seeds)})
 		}
-		return nil, false
+		return
 	}
 	addrs := slices.SortedFunc(maps.Keys(listed), netip.AddrPort.Compare)
 	rank := slices.IndexFunc(addrs, func(addr netip.AddrPort) bool { return listed[addr] == d.cl.Name })
@@ -209,7 +204,6 @@ func (d detacher) countAddresses(ctx context.Context) (listed map[netip.AddrPort
 	} else {
 		d.setShare(cluster.Share{Nodes: len(addrs), Rank: rank})
 	}
-	return listed, true
 }
 
 func (d detacher) setShare(s cluster.Share) {
