@@ -157,7 +157,7 @@ func TestWaitsToBeAMember(t *testing.T) {
 	}
 	says("nobody", begin(0), at(sec), WaitMeet,
 		"has not found any other node: start the other nodes, or correct --join; "+
-			"to run a single node, omit --join or set --expect 1")
+			"if no other node exists, omit --join")
 
 	m := begin(0, "n1", "n3")
 	says("not answered", m, at(sec), WaitFound, "is waiting for n1 and n3 to report whether a cluster exists")

@@ -118,8 +118,9 @@ func (o *Options) AddFlags(cmd *cobra.Command) {
 		"maximum `SIZE` of the bucket table, such as 512MiB; the default is lowered to fit the memory limit of a "+
 			"container or service")
 	flags.IntVar(&o.node.Expect, "expect", 0,
-		"bootstrap a new cluster as soon as this `NUMBER` of nodes have met (default: once all seeds have replied"+
-			" or --join-timeout has passed, and at once if the only seed is this node)")
+		"bootstrap a new cluster as soon as this `NUMBER` of nodes have met; 1 is unsafe while other nodes run"+
+			" (default: once all seeds have replied or --join-timeout has passed, and at once if the only seed is"+
+			" this node)")
 	flags.BoolVar(&o.node.Unfinalized, "unfinalized", false,
 		"keep a new cluster compatible with the previous release until drossel upgrade finalize, so that it can "+
 			"be rolled back")

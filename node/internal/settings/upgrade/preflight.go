@@ -49,7 +49,7 @@ func (m *Manager) Preflight(ctx context.Context, membership Membership, seedWait
 	}
 	if !discover() && seedWait > 0 {
 		m.cl.Log.Info("the data directory is from a cluster of an older release, so this node waits to see whether that "+
-			"cluster still runs; start the other nodes, or set --expect 1 if there are none", "timeout", seedWait)
+			"cluster still runs; start the other nodes; if there are none, it continues after the timeout", "timeout", seedWait)
 		waiting, cancel := context.WithTimeout(ctx, seedWait)
 		defer cancel()
 		_ = clock.Await(waiting, discoverInterval, discover) // if nobody comes, the cluster has stopped
