@@ -32,20 +32,25 @@ func (b Batch) IsSeal() bool {
 	return ok && isSealMark(number)
 }
 
-// SealedAt returns when the last sealed export in one disk's journal began, or the zero time. An export with
-// a missing batch does not count.
-func SealedAt(journal []Batch) time.Time {
-	for i, b := range slices.Backward(journal) {
+// SealedAt returns when the newest sealed export in one disk's journal began, or the zero time. It need not be
+// the last one, because a disk may have imported the journals of others. An export with a missing batch does
+// not count.
+func SealedAt(journal []Batch) (newest time.Time) {
+	for i, b := range journal {
 		number, ok := b.leadingNumber()
 		if !ok || !isSealMark(number) {
 			continue
 		}
 		first := i - int(number&maxSealed)
-		if first == i || (first >= 0 && isWholeExport(journal[first:i])) {
-			return slices.MinFunc(journal[first:i+1], func(a, b Batch) int { return a.Wall.Compare(b.Wall) }).Wall
+		if first < 0 || (first < i && !isWholeExport(journal[first:i])) {
+			continue
+		}
+		began := slices.MinFunc(journal[first:i+1], func(a, b Batch) int { return a.Wall.Compare(b.Wall) }).Wall
+		if began.After(newest) {
+			newest = began
 		}
 	}
-	return time.Time{}
+	return newest
 }
 
 // isWholeExport reports whether the first of the batches, and no other, starts an export of all IDs.

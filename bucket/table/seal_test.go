@@ -1,6 +1,7 @@
 package table
 
 import (
+	"slices"
 	"testing"
 	"time"
 )
@@ -38,6 +39,27 @@ func TestSealedAt(t *testing.T) {
 		}
 		if got := SealedAt(journal); !got.Equal(want) {
 			t.Errorf("%s: sealed at %v, want %v", name, got, want)
+		}
+	}
+}
+
+// A disk that has imported others has their journals in the order of the imports.
+func TestSealedAtIsTheNewest(t *testing.T) {
+	tab, err := New(1, 1<<20, NewLimits(10), Lending{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	first, _, _ := tab.ExportJournal(0, nil, true, 0, nil, 100)
+	at := func(second int64, blob []byte) Batch { return Batch{Wall: time.Unix(second, 0), Blob: blob} }
+	disks := [][]Batch{
+		{at(10, AppendSeal(nil, 0))},
+		{at(20, first), at(21, AppendSeal(nil, 1))},
+		{at(15, first), at(15, AppendSeal(nil, 1)), at(30, first)}, // its newest export was cut short
+	}
+	for _, order := range [][3]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}} {
+		journal := slices.Concat(disks[order[0]], disks[order[1]], disks[order[2]])
+		if got, want := SealedAt(journal), time.Unix(20, 0); !got.Equal(want) {
+			t.Errorf("in the order %v: sealed at %v, want %v", order, got, want)
 		}
 	}
 }

@@ -116,6 +116,9 @@ func Import(r io.Reader, dir string, log *slog.Logger) (sum Summary, err error) 
 		}
 	}
 	if err == nil {
+		err = s.orderLogs()
+	}
+	if err == nil {
 		err = s.changeRoster(custody.MarkRestored)
 	}
 	if err == nil {

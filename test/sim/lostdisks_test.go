@@ -16,14 +16,16 @@ import (
 	"github.com/drossel-dev/drossel/ring"
 )
 
-// A storeFleet is five nodes with real data directories.
+// A storeFleet is nodes with real data directories.
 type storeFleet struct {
 	*fleet
 	dirs  map[string]string
 	disks map[string]*store.Store
 }
 
-func newStoreFleet(t *testing.T) *storeFleet {
+func newStoreFleet(t *testing.T) *storeFleet { return newStoreFleetOf(t, 5) }
+
+func newStoreFleetOf(t *testing.T, size int) *storeFleet {
 	set, err := policy.Parse("p", []byte(`{version: 1, policies: {pre: {key: [k], limits: {requests: {credits: 0}}}}}`))
 	if err != nil {
 		t.Fatal(err)
@@ -42,11 +44,13 @@ func newStoreFleet(t *testing.T) *storeFleet {
 		c.Store = f.disks[c.Name]
 		c.Groups = f.disks[c.Name]
 	})
-	for i := range 5 {
+	for i := range size {
 		f.startOn(name(i), t.TempDir())
 	}
-	f.settle()
-	time.Sleep(2 * time.Second)
+	if size > 0 {
+		f.settle()
+		time.Sleep(2 * time.Second)
+	}
 	return f
 }
 
