@@ -25,6 +25,7 @@ type delegate struct {
 	fingerprint string
 	seeds       []string
 	recipients  recipients
+	traffic     traffic
 }
 
 var (
@@ -94,6 +95,7 @@ func (d *delegate) NotifyLeave(node *memberlist.Node) {
 	if m, err := decodeMeta(node.Meta); err == nil {
 		d.recipients.left(node)
 		d.roster.drop(m.member)
+		d.traffic.note(0) // a broadcast may have nobody left to wait for
 	}
 }
 
@@ -115,9 +117,14 @@ func (d *delegate) logDuplicateID(existing, other ring.Member, node *memberlist.
 // LocalState returns this node's seeds, for Gossip.checkService at other nodes.
 func (d *delegate) LocalState(bool) []byte { return encodeSeeds(d.seeds) }
 
+// GetBroadcasts adds no message. Memberlist calls it for each packet to which it has attached its own.
+func (d *delegate) GetBroadcasts(int, int) [][]byte {
+	d.traffic.note(1)
+	return nil
+}
+
 // The remaining methods of memberlist.Delegate are for user messages, which are unreliable and not
 // used here.
 
-func (d *delegate) NotifyMsg([]byte)                {}
-func (d *delegate) GetBroadcasts(int, int) [][]byte { return nil }
-func (d *delegate) MergeRemoteState([]byte, bool)   {}
+func (d *delegate) NotifyMsg([]byte)              {}
+func (d *delegate) MergeRemoteState([]byte, bool) {}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,8 +17,6 @@ import (
 const (
 	updateTimeout = 2 * time.Second
 	leaveTimeout  = 5 * time.Second
-	// aloneInterval is how often a broadcast checks whether any other member remains.
-	aloneInterval = 10 * time.Millisecond
 )
 
 // A Gossip is one process's participation in the gossip protocol. All methods are safe for
@@ -31,6 +28,7 @@ type Gossip struct {
 	keyring    *memberlist.Keyring // nil if gossip is not encrypted
 	list       *memberlist.Memberlist
 	dials      *dialRecorder // the transport of list
+	traffic    *traffic
 	resolver   resolver
 	seeds      []seed
 	book       *addressBook // nil if no addresses are stored
@@ -101,25 +99,6 @@ func (g *Gossip) publish(ctx context.Context, change func()) error {
 		change()
 		return g.broadcast(g.list.UpdateNode, updateTimeout)
 	})
-}
-
-// broadcast calls send, which waits until memberlist has attached a message to enough packets.
-//
-// If the last other member leaves meanwhile, memberlist sends no more packets, and send would wait for the whole
-// timeout. That wait cannot be cancelled, so this node supplies the packets by pinging itself.
-func (g *Gossip) broadcast(send func(timeout time.Duration) error, timeout time.Duration) error {
-	sent := make(chan error, 1)
-	go func() { sent <- send(timeout) }()
-	for {
-		select {
-		case err := <-sent:
-			return err
-		case <-time.After(aloneInterval):
-		}
-		if g.roster.isAlone() {
-			_, _ = g.list.Ping("", net.UDPAddrFromAddrPort(g.self.advertised)) // an unanswered one counts too
-		}
-	}
 }
 
 // Leave announces that this node is leaving. It returns when that has been broadcast, when no other

@@ -149,6 +149,52 @@ func TestLeaveEndsWhenNobodyRemains(t *testing.T) {
 	}
 }
 
+// TestLeaveReachesMemberThatRemains closes each node at once, and has no probes that would notice that.
+func TestLeaveReachesMemberThatRemains(t *testing.T) {
+	hooks := testHooks{tune: func(conf *memberlist.Config) {
+		brisk(conf)
+		conf.ProbeInterval = time.Hour
+		conf.PushPullInterval = 0
+	}}
+	cfg, _ := config("a", 1)
+	a := runWith(t, cfg, hooks)
+	for _, id := range []string{"b", "c", "d"} {
+		cfg, _ := config(id, 1, a.Addr())
+		g := runWith(t, cfg, hooks)
+		join(t, g, 1)
+		await(t, a, "a/1 joining", id+"/1 joining")
+		if err := errors.Join(g.Leave(t.Context()), g.Close()); err != nil {
+			t.Fatal(err)
+		}
+		await(t, a, "a/1 joining")
+	}
+}
+
+func TestLeaveTogether(t *testing.T) {
+	cfg, _ := config("a", 1)
+	seed := run(t, cfg)
+	var all sync.WaitGroup
+	nodes := make(map[*Gossip]*record)
+	for _, id := range []string{"b", "c", "d", "e"} {
+		cfg, log := config(id, 1, seed.Addr())
+		g := run(t, cfg)
+		join(t, g, 1)
+		nodes[g] = log
+	}
+	all.Go(func() { _ = seed.Leave(t.Context()) })
+	for g, log := range nodes {
+		all.Go(func() {
+			if err := errors.Join(g.SetState(t.Context(), ring.Leaving), g.Leave(t.Context()), g.Close()); err != nil {
+				t.Error(err)
+			}
+			if log.holds([]string{"may not have been notified"}) {
+				t.Errorf("Leave has waited for its timeout:\n%s", log)
+			}
+		})
+	}
+	all.Wait()
+}
+
 func TestUnacknowledgedLeaveIsNoError(t *testing.T) {
 	cfg, log := config("a", 1)
 	a := run(t, cfg)

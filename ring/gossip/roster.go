@@ -40,11 +40,11 @@ func (r *roster) list() []ring.Member {
 	return slices.SortedFunc(maps.Values(byID), func(a, b ring.Member) int { return strings.Compare(a.ID, b.ID) })
 }
 
-// isAlone reports whether no other process is a member.
-func (r *roster) isAlone() bool {
+// countOthers returns how many other processes are members.
+func (r *roster) countOthers() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.others) == 0
+	return len(r.others)
 }
 
 // local returns this node's current record.

@@ -84,6 +84,7 @@ func start(cfg Config, s testHooks) (_ *Gossip, err error) {
 	}
 	conf.Keyring = g.keyring
 	d := &delegate{roster: g.roster, log: g.log, fingerprint: cfg.Fingerprint, seeds: cfg.Seeds}
+	g.traffic = &d.traffic
 	transport = newEnvelopeTransport(transport, cfg.Self, &d.recipients)
 	g.dials = newDialRecorder(transport)
 	conf.Transport = g.dials
@@ -171,6 +172,7 @@ func memberlistConfig(cfg Config, bound, advertised netip.AddrPort) *memberlist.
 	conf.ProbeInterval, conf.ProbeTimeout = 500*time.Millisecond, 200*time.Millisecond
 	conf.SuspicionMult, conf.SuspicionMaxTimeoutMult = 4, 4
 	conf.GossipInterval, conf.GossipNodes = 200*time.Millisecond, 3
+	conf.RetransmitMult = retransmitMult
 	conf.GossipToTheDeadTime = 30 * time.Second
 	conf.DeadNodeReclaimTime = time.Second
 	conf.PushPullInterval = 15 * time.Second
