@@ -2,6 +2,7 @@ package sim
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -86,6 +87,7 @@ func (s keyedService) wantStatus(want int, key string, pods ...*pod) {
 // wantWaiting checks that the instances are unready, and take no key for invalid.
 func (s keyedService) wantWaiting(pods ...*pod) {
 	s.t.Helper()
+	synctest.Wait()
 	for _, p := range pods {
 		n := s.get(p.name)
 		if n.Ready() == nil {

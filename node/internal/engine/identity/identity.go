@@ -35,8 +35,8 @@ type Config struct {
 	Limiter Limiter
 }
 
-// An Identifier identifies the senders of requests. Create it with New. All methods but SetStore are
-// safe for concurrent use.
+// An Identifier identifies the senders of requests. Create it with New. All methods but SetStore and
+// DoubtUnknownKeys are safe for concurrent use.
 type Identifier struct {
 	cl        *cluster.Cluster
 	rules     *rules.Active
