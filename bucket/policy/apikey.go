@@ -2,7 +2,9 @@ package policy
 
 import (
 	"cmp"
+	"crypto/rand"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -322,4 +324,83 @@ func ignoredAttributeNote(req *Request, names []string) string {
 	}
 	return " (with api_keys, user, tenant and tier come only from the API key: send a key that has them, " +
 		"or name the policy in the request and in api_keys.except)"
+}
+
+const basic = "basic "
+
+// KeyOf returns the API key in the value of a header or an attribute: the key itself, "Bearer KEY", or
+// HTTP Basic credentials. There the key is the password, or the user name if the password is empty or a
+// placeholder of one character.
+func KeyOf(text string) string {
+	text = BareKey(text)
+	if len(text) <= len(basic) || !strings.EqualFold(text[:len(basic)], basic) {
+		return text
+	}
+	credentials, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text[len(basic):]))
+	if err != nil {
+		return text
+	}
+	key, password, _ := strings.Cut(string(credentials), ":")
+	if len(password) > 1 {
+		key = password
+	}
+	if key = BareKey(key); key == "" {
+		return text
+	}
+	return key
+}
+
+// FormerHash returns the hash of Basic credentials as they are sent. Older versions did not decode them,
+// so a key may be registered under that hash. ok is false for any other text.
+func FormerHash(text string) (h KeyHash, ok bool) {
+	if sent := BareKey(text); sent != KeyOf(text) {
+		return sha256.Sum256([]byte(sent)), true
+	}
+	return h, false
+}
+
+// ErrUnknownAPIKey is wrapped by the error for a change of an API key that is not stored.
+var ErrUnknownAPIKey = errors.New("no stored API key has this hash, or it is revoked")
+
+// apiKeyPrefix lets people and secret scanners tell a customer's key from an access token.
+const apiKeyPrefix = "drk_"
+
+const (
+	hintChars    = 4
+	maxHintBytes = 16
+)
+
+// Generate returns a new secret key, and sets the Hash and Hint of k. The key has 130 random bits
+// besides those that the hint shows.
+func (k *APIKey) Generate() (secret string) {
+	k.Hint = apiKeyPrefix + rand.Text()[:hintChars]
+	secret = k.Hint + rand.Text()
+	k.Hash = HashKey(secret)
+	return secret
+}
+
+// An APIKeyChange updates a stored API key. A nil field stays as it is, and a zero value clears it.
+type APIKeyChange struct {
+	Hash                     KeyHash
+	User, Tenant, Tier, Name *string
+	Addresses                *[]netip.Prefix
+	ExpiresAt                *time.Time
+}
+
+// Apply returns k with the fields that c sets.
+func (c *APIKeyChange) Apply(k APIKey) APIKey {
+	k.Hash = c.Hash
+	assign(&k.User, c.User)
+	assign(&k.Tenant, c.Tenant)
+	assign(&k.Tier, c.Tier)
+	assign(&k.Name, c.Name)
+	assign(&k.Addresses, c.Addresses)
+	assign(&k.ExpiresAt, c.ExpiresAt)
+	return k
+}
+
+// An APIKeyResult is the outcome of creating or updating an API key, with the key as it is stored.
+type APIKeyResult struct {
+	Key APIKey
+	KeyResult
 }

@@ -54,4 +54,20 @@
 // It does not implement the arithmetic of limits (bucket), hash keys or locate buckets (bucket/table,
 // node), or watch policy sources. It configures leases, sampling and fallbacks, but package node
 // carries them out.
+//
+// # Files
+//
+//	request*   what callers ask and get: checks, decisions, reservations, operators' requests
+//	policy*    a policy, its variants, tiers and consistency, and the Set
+//	parse*     reading YAML, and the table of language levels
+//	validate   the rules that a valid policy follows
+//	match*     which policies apply to a request: conditions, routes and hosts
+//	key*       the key of a request's buckets, and its text in reports
+//	apikey*    API keys, their verdicts, and customer records
+//	override*  per-key overrides: their types, their text, and how changes merge
+//	cost*      units and weights; what is reserved; what is billed
+//	price*     price lists, model names and quotes
+//	limit*     the settings of quotas and credits, of queues, and of bans
+//	explain    why a request gets its policies
+//	errors     errors, and problems in a file
 package policy

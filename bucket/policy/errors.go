@@ -1,9 +1,15 @@
 package policy
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"regexp"
+	"slices"
+	"strconv"
 	"strings"
+
+	"github.com/drossel-dev/drossel/bucket/policy/yamltext"
 )
 
 var (
@@ -88,3 +94,70 @@ type remoteError struct {
 
 func (e *remoteError) Error() string { return e.text }
 func (e *remoteError) Unwrap() error { return e.wraps }
+
+// A Problem is one error in a policy file, with its position.
+type Problem struct {
+	// File is the name that was passed to Parse.
+	File string
+	// Line and Column are 1-based.
+	Line, Column int
+	// Text describes the error and how to fix it.
+	Text string
+}
+
+// String returns "file:line:column: text".
+func (p Problem) String() string {
+	return fmt.Sprintf("%s:%d:%d: %s", p.File, p.Line, p.Column, p.Text)
+}
+
+// A ParseError lists all problems in a policy file, in source order. It wraps ErrInvalidPolicy.
+type ParseError struct{ Problems []Problem }
+
+// Error returns one line for each of the first hundred problems, and counts the rest.
+func (e *ParseError) Error() string {
+	const maxProblems = 100
+	var text strings.Builder
+	for i, p := range e.Problems {
+		if i == maxProblems {
+			fmt.Fprintf(&text, "\nand %d more", len(e.Problems)-maxProblems)
+			break
+		}
+		if i > 0 {
+			text.WriteByte('\n')
+		}
+		text.WriteString(p.String())
+	}
+	return text.String()
+}
+
+// Unwrap returns ErrInvalidPolicy.
+func (e *ParseError) Unwrap() error { return ErrInvalidPolicy }
+
+// sort puts the problems in source order.
+func (e *ParseError) sort() {
+	slices.SortStableFunc(e.Problems, func(a, b Problem) int {
+		return cmp.Or(cmp.Compare(a.Line, b.Line), cmp.Compare(a.Column, b.Column))
+	})
+}
+
+// nearest returns the known names that a mistyped name may stand for, quoted, closest first.
+func nearest(name string, known []string) (all []string) {
+	for _, suggestion := range yamltext.Suggestions(name, known) {
+		all = append(all, strconv.Quote(suggestion))
+	}
+	return all
+}
+
+// listed quotes and joins the first ten names, and counts the rest.
+func listed(names []string) string {
+	const maxNames = 10
+	quotedNames := make([]string, 0, maxNames)
+	for _, n := range names[:min(len(names), maxNames)] {
+		quotedNames = append(quotedNames, strconv.Quote(n))
+	}
+	text := strings.Join(quotedNames, ", ")
+	if more := len(names) - maxNames; more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}

@@ -4,10 +4,197 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 )
+
+// KeyText returns the key in displayable form, with its parts joined by "|". A part is quoted as in
+// Go if it is empty, is not printable UTF-8, or contains "|" or a quote. Addresses are masked, and
+// secrets and credentials are shown as "...". p may be nil, as in AppendInlineKey. The key is not
+// validated: an absent part is shown as "".
+func (p *Policy) KeyText(req *Request) string {
+	if p == nil {
+		return inlineKeyText(req)
+	}
+	return p.keyText(req, hideCredentials)
+}
+
+// A credentialMode says what keyText does with credentials that are not declared as secrets.
+type credentialMode bool
+
+const (
+	hideCredentials credentialMode = true
+	keepCredentials credentialMode = false
+)
+
+func (p *Policy) keyText(req *Request, mode credentialMode) string {
+	if p.parts == nil && len(p.Key) > 0 { // p does not belong to a Set
+		c := *p
+		c.parts, p = parseKeyParts(p.Key, nil), &c
+	}
+	var text strings.Builder
+	for i := range p.parts {
+		if i > 0 {
+			text.WriteByte('|')
+		}
+		value, alt := p.keyValue(req, i)
+		kind := p.parts[i].attrs[alt]
+		if mode == hideCredentials && req.IsCredential(value) {
+			kind.Hash = true
+		}
+		text.WriteString(kind.display(value))
+	}
+	return text.String()
+}
+
+func inlineKeyText(req *Request) string {
+	parts := req.Parts
+	if parts == nil && req.Key != "" {
+		parts = []string{req.Key}
+	}
+	all := make([]string, len(parts))
+	for i, part := range parts {
+		all[i] = Attribute{Hash: isCredential(part)}.display(part)
+	}
+	return strings.Join(all, "|")
+}
+
+// isCredential reports whether a part of an inline key is evidently a secret: the value of an Authorization
+// header, a JWT, or a generated API key. No attribute says so.
+func isCredential(part string) bool {
+	return hasCredentialForm(part) || slices.ContainsFunc([]string{bearer, basic, apiKeyPrefix}, func(prefix string) bool {
+		return len(part) > len(prefix) && strings.EqualFold(part[:len(prefix)], prefix)
+	})
+}
+
+// listedInline is Policy.Listed for a name that is no policy.
+func listedInline(req *Request) ListedKey {
+	k := ListedKey{Policy: req.Policy, Parts: slices.Clone(req.Parts)}
+	if req.Parts == nil {
+		k.Parts = []string{req.Key}
+	}
+	if slices.ContainsFunc(k.Parts, isCredential) {
+		k.Secret = make([]bool, len(k.Parts))
+	}
+	for i, part := range k.Parts {
+		if isCredential(part) {
+			k.Secret[i] = true
+			k.Parts[i] = ""
+		}
+	}
+	return k
+}
+
+// display formats a value as part of KeyText.
+func (a Attribute) display(value string) string {
+	if a.isAddress() {
+		if b := a.appendLenient(nil, value); len(b) > 0 {
+			return string(b)
+		}
+	}
+	switch {
+	case a.Hash:
+		return "..."
+	case isPlainText(value):
+		return value
+	}
+	return strconv.Quote(value)
+}
+
+// display formats an attribute's value for a message, hiding secrets.
+func (p *Policy) display(name, value string) string {
+	if (p != nil && p.attrs[name].Hash) || hasCredentialForm(value) {
+		return "a secret"
+	}
+	return quoted(value)
+}
+
+// isPlainText reports whether part of a key can be shown without quotes.
+func isPlainText(part string) bool {
+	if part == "" || !utf8.ValidString(part) {
+		return false
+	}
+	for _, r := range part {
+		if r == '|' || r == '"' || !strconv.IsPrint(r) {
+			return false
+		}
+	}
+	return true
+}
+
+// Operators have only the hashes of API keys, so reports and commands accept them. Checks must not.
+
+// FindOwner returns the API key with the given text or hash, whatever its addresses. find may be nil.
+// It must not be used to authenticate a request.
+func (s *Set) FindOwner(keyOrHash string, find FindKey) (*APIKey, KeyVerdict) {
+	k, v := s.findHash(HashKey(keyOrHash), find)
+	if h, ok := asHash(keyOrHash); ok && v == KeyUnknown {
+		return s.findHash(h, find)
+	}
+	return k, v
+}
+
+func asHash(text string) (h KeyHash, ok bool) {
+	if len(text) != 2*len(h) {
+		return h, false
+	}
+	err := h.UnmarshalText([]byte(text))
+	return h, err == nil
+}
+
+// RejectKeyHash returns an error if the request's policy is keyed by API key, and the request has the
+// hash of a known key in its place. That would select a bucket that no check uses. The error wraps
+// ErrInvalid or ErrUnavailable.
+func (s *Set) RejectKeyHash(req *Request, find FindKey) error {
+	if s.APIKeys() == nil || s.byName[req.Policy] == nil {
+		return nil
+	}
+	p := s.byName[req.Policy]
+	for i := range p.parts {
+		value, alt := p.keyValue(req, i)
+		h, ok := asHash(value)
+		if !ok || p.parts[i].names[alt] != s.def.APIKeys.Attribute {
+			continue
+		}
+		switch _, v := s.findHash(h, find); v {
+		case KeyUnknown:
+		case KeyUnchecked:
+			return fmt.Errorf("%w: the node that stores the API key is unreachable: try again", ErrUnavailable)
+		default:
+			return fmt.Errorf("%w: this is the hash of an API key, but policy %s counts by the key itself, which "+
+				"nodes do not store: give the key, or issue a new one; in a policy that is keyed by user or tenant, "+
+				"the attribute %s=HASH names the key's owner", ErrInvalid, quoted(p.Name), s.def.APIKeys.Attribute)
+		}
+	}
+	return nil
+}
+
+// NamesSender reports whether a request has a user, tenant or tier among its attributes.
+func (r *Request) NamesSender() bool {
+	return r.Attributes[userAttribute] != "" || r.Attributes[tenantAttribute] != "" || r.Attributes[TierAttribute] != ""
+}
+
+// Impersonate makes a simulated request come from the owner of the API key whose hash it has in place
+// of the key, and reports whether it did. find may be nil.
+func (s *Set) Impersonate(req *Request, find FindKey) bool {
+	a := s.APIKeys()
+	if !a.Verifies(req) || a.Shadow {
+		return false
+	}
+	h, ok := asHash(req.Attributes[a.Attribute])
+	if !ok {
+		return false
+	}
+	k, _ := s.judgeHash(h, req, find)
+	if k != nil {
+		req.Identify(k)
+		req.Authenticated = true
+	}
+	return k != nil
+}
 
 // maxRedisKeys is the maximum number of patterns in a policy.
 const maxRedisKeys = 16

@@ -4,11 +4,93 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/drossel-dev/drossel/bucket"
 )
+
+// starts reads the billing day of a monthly quota: a day of the month, or the attribute that holds
+// it.
+func (r *reader) starts(n *yaml.Node, where string, l *Limit) {
+	const want = "a day of the month, 1 to 31, or the attribute that holds the day, such as billing_day"
+	if !r.expect(n, yaml.ScalarNode, where+"starts: ", want) {
+		return
+	}
+	switch day, err := strconv.Atoi(n.Value); {
+	case l.Calendar != bucket.Month:
+		r.errorf(n, "%sstarts applies only to a monthly quota, such as quota: 10k/month: remove it", where)
+	case err == nil && day >= 1 && day <= 31:
+		l.Starts = uint8(day)
+	case nameProblem(n.Value) != "" || strings.ContainsAny(n.Value[:1], "0123456789+-."):
+		r.errorf(n, "%sstarts %s: want %s", where, quoted(n.Value), want)
+	default:
+		l.StartsBy = n.Value
+	}
+}
+
+// startsProblem describes what is wrong with the StartsBy of limit i, or returns "".
+func (p *Policy) startsProblem(i int) string {
+	switch l := &p.Limits[i]; {
+	case l.StartsBy == "":
+	case l.Calendar != bucket.Month || l.Starts != 0:
+		return "starts with an attribute applies only to a monthly quota without a fixed start day"
+	case slices.ContainsFunc(p.Limits[:i], func(o Limit) bool { return o.StartsBy != "" && o.StartsBy != l.StartsBy }):
+		return fmt.Sprintf("starts: %s, but an earlier limit uses a different attribute: "+
+			"use the same one for all limits", quoted(l.StartsBy))
+	}
+	return ""
+}
+
+// StartsByRequest reports whether any limit takes its billing day from the request. p must belong
+// to a Set.
+func (p *Policy) StartsByRequest() bool { return p.startsBy != "" }
+
+// BillingDay returns the day of the month on which the request's monthly quotas start. It is 1 if
+// the request does not specify it, and 0 if the value is neither a day nor a date. p must belong to
+// a Set.
+func (p *Policy) BillingDay(req *Request) uint8 {
+	if p.startsBy == "" {
+		return 1
+	}
+	if req.BillingDay >= 1 && req.BillingDay <= 31 {
+		return req.BillingDay
+	}
+	text := strings.TrimSpace(p.value(req, p.startsBy))
+	switch {
+	case text == "":
+		return 1
+	case len(text) == len(time.DateOnly):
+		if date, err := time.Parse(time.DateOnly, text); err == nil {
+			return uint8(date.Day())
+		}
+	default:
+		if day, err := strconv.ParseUint(text, 10, 8); err == nil && day <= 31 {
+			return uint8(day)
+		}
+	}
+	return 0
+}
+
+// MissingBillingDay returns the name of the billing day's attribute if the request omits it, or
+// else "". p must belong to a Set.
+func (p *Policy) MissingBillingDay(req *Request) string {
+	if p.startsBy == "" || req.BillingDay != 0 || strings.TrimSpace(p.value(req, p.startsBy)) != "" {
+		return ""
+	}
+	return p.startsBy
+}
+
+func (p *Policy) checkBillingDay(req *Request) error {
+	if p.startsBy == "" || p.BillingDay(req) != 0 {
+		return nil
+	}
+	return fmt.Errorf("%w: attribute %s is %s, want a day of the month, 1 to 31, or a date such as 2026-03-17",
+		ErrInvalid, p.startsBy, p.display(p.startsBy, p.value(req, p.startsBy)))
+}
 
 const (
 	creditsField     = "credits"
@@ -141,4 +223,120 @@ func (p *Policy) creditProblem(i int) string {
 		return "the Redis listener cannot spend credits: remove redis_keys"
 	}
 	return ""
+}
+
+const (
+	// MaxThresholds is the maximum length of Limit.Notify.
+	MaxThresholds = 10
+	// maxThreshold is a quota with the largest overage, in percent.
+	maxThreshold = 100 + maxOverage
+
+	notifyField = "notify"
+)
+
+// thresholds reads the field notify of a quota, or inherits it from the limit that l replaces. base may be nil.
+func (r *reader) thresholds(n *yaml.Node, where string, l, base *Limit) {
+	if l.Algorithm != bucket.CalendarWindow { // bucketLimit reports the field
+		return
+	}
+	if n == nil {
+		if base != nil {
+			l.Notify = base.Notify
+		}
+		return
+	}
+	where += "notify: "
+	if r.purpose == toSetWhole {
+		r.errorf(n, "%sin an override it %s", where, needsFinalizing)
+	}
+	if !r.expect(n, yaml.SequenceNode, where, "a list of percentages, such as [80%, 100%]") {
+		return
+	}
+	const want = "a whole percentage of the quota, such as 80%"
+	for _, item := range n.Content {
+		if !r.expect(item, yaml.ScalarNode, where, want) {
+			continue
+		}
+		digits, ok := strings.CutSuffix(item.Value, "%")
+		percent, err := strconv.Atoi(digits)
+		switch {
+		case !ok || err != nil || digits != strconv.Itoa(percent) || percent < 1 || percent > maxThreshold:
+			r.errorf(item, "%s%s: want %s, from 1%% to %d%%", where, quoted(item.Value), want, maxThreshold)
+		case slices.Contains(l.Notify, percent):
+			r.errorf(item, "%s%d%% is listed twice: remove one", where, percent)
+		case len(l.Notify) == MaxThresholds:
+			r.errorf(item, "%s%d thresholds, want at most %d", where, len(n.Content), MaxThresholds)
+			return
+		case r.purpose == toApply && r.partial: // the overage may have changed since the override was stored
+			l.Notify = append(l.Notify, percent)
+		case percent > 100 && l.Count > 0 && ThresholdOf(l.Count, percent) > l.Burst:
+			r.errorf(item, "%s%d%% is more than the quota admits: remove it, or add overage: %d%%",
+				where, percent, percent-100)
+		default:
+			l.Notify = append(l.Notify, percent)
+		}
+	}
+	slices.Sort(l.Notify)
+}
+
+// notifyProblem describes what is wrong with l.Notify, or returns "".
+func (l *Limit) notifyProblem() string {
+	switch {
+	case len(l.Notify) == 0:
+		return ""
+	case l.Algorithm != bucket.CalendarWindow:
+		return "notify applies only to a quota, such as quota: 10k/month"
+	case len(l.Notify) > MaxThresholds:
+		return fmt.Sprintf("notify: %d thresholds, want at most %d", len(l.Notify), MaxThresholds)
+	}
+	for i, percent := range l.Notify {
+		if percent < 1 || percent > maxThreshold || i > 0 && percent <= l.Notify[i-1] {
+			return fmt.Sprintf("notify: %v: want ascending percentages from 1 to %d", l.Notify, maxThreshold)
+		}
+	}
+	return ""
+}
+
+// notifyText returns the end of Policy.LimitText.
+func (l *Limit) notifyText() (text string) {
+	if len(l.Notify) > 0 {
+		text = ", notify"
+	}
+	for _, percent := range l.Notify {
+		text += fmt.Sprintf(" %d%%", percent)
+	}
+	return text
+}
+
+// ThresholdOf returns the usage that reaches a percentage of a quota. It rounds up to a whole token, except
+// above 100%, where it rounds down as overage does. The result is at least 1.
+func ThresholdOf(quota int64, percent int) int64 {
+	p := int64(percent)
+	rest := quota % 100 * p
+	if p < 100 {
+		rest += 99
+	}
+	return max(quota/100*p+rest/100, 1)
+}
+
+// Notifies reports whether a limit of the policy, its tiers or its overrides has thresholds. p must belong
+// to a Set.
+func (p *Policy) Notifies() bool {
+	return slices.ContainsFunc(p.allVariants, func(v *Policy) bool {
+		return slices.ContainsFunc(v.Limits, func(l Limit) bool { return len(l.Notify) > 0 || l.NotifyBelow > 0 })
+	})
+}
+
+// IsAPIKey reports whether an attribute is a part of the policy's key that holds a verified API key. p must
+// belong to a Set.
+func (p *Policy) IsAPIKey(attribute string) bool {
+	return slices.ContainsFunc(p.parts, func(part keyPart) bool { return part.apiKey == attribute && attribute != "" })
+}
+
+// Mask returns a value as it is in a key: for an address that is its network, and otherwise the value itself.
+func (a Attribute) Mask(value string) string {
+	if a.isAddress() {
+		return string(a.appendLenient(nil, value))
+	}
+	return value
 }

@@ -2,10 +2,209 @@ package policy
 
 import (
 	"net/netip"
+	"net/url"
+	"path"
+	"regexp"
 	"strings"
 
 	"golang.org/x/net/idna"
 )
+
+// The attribute "route" is a router's pattern if one is known, and otherwise the cleaned path. Keys use
+// only that. Conditions and weights also use these two, which package transport/internal/route sets.
+const (
+	// sentPathAttribute is the path as the client has spelled it.
+	sentPathAttribute = "route_path"
+	// localRouteAttribute is the route without the prefix that a mount has stripped.
+	localRouteAttribute = "route_local"
+)
+
+// A routing is all that a request says about its route.
+type routing struct {
+	patterns [2]string // of routers; either may be ""
+	path     string    // cleaned
+	spelling string    // what the client has sent, if a router may take that for another path; else path
+}
+
+// routingOf returns the routing of req, or false if route is all that is known.
+func routingOf(req *Request, route string) (r routing, ok bool) {
+	sent := req.Attributes[sentPathAttribute]
+	if sent == "" || route == "" {
+		return r, false
+	}
+	r.path = Path(sent)
+	r.spelling = sent
+	if sent != r.path && sent == (&url.URL{Path: r.path}).EscapedPath() {
+		r.spelling = r.path
+	}
+	if route != r.path {
+		r.patterns[0] = route
+	}
+	r.patterns[1] = req.Attributes[localRouteAttribute]
+	return r, true
+}
+
+// holdsRoute is holds for a routing. A limit applies if any reading of the path matches, and an exemption
+// only if all do.
+func (t *test) holdsRoute(r *routing) bool {
+	exempting := t.normalizer == verbatim
+	for _, pattern := range r.patterns {
+		if pattern == "" || (exempting && pattern == "/") { // exempting the home page must not exempt the site
+			continue
+		}
+		// {name} must not match a wildcard of the router, which stands for any number of segments.
+		if t.matchesForms(pattern, (*patternSet).matchText) {
+			return true
+		}
+	}
+	switch {
+	case r.spelling == r.path:
+		return t.holds(r.path)
+	case exempting:
+		return t.holds(r.path) && t.holds(r.spelling)
+	}
+	return t.holds(r.path) || t.holds(r.spelling)
+}
+
+// parameter matches {name}, and the forms {name...} and {$} of net/http.
+var parameter = regexp.MustCompile(`\{(?:[\w-]+(?:\.\.\.)?|\$)\}`)
+
+// withWildcards returns a pattern that matches all that route does, and has "*" for its parameters.
+func withWildcards(route string) string { return parameter.ReplaceAllLiteralString(route, "*") }
+
+// A templateIndex finds the routes with parameters that a path matches. The zero value is empty.
+type templateIndex struct {
+	candidates patternIndex // its IDs are positions in templates
+	templates  []template
+}
+
+type template struct {
+	paths *regexp.Regexp
+	id    int
+}
+
+// add adds a route under an ID, if it has parameters.
+func (x *templateIndex) add(route string, id int) {
+	parameters := parameter.FindAllString(route, -1)
+	if parameters == nil {
+		return
+	}
+	var expr strings.Builder
+	for i, literal := range parameter.Split(route, -1) {
+		expr.WriteString(strings.ReplaceAll(regexp.QuoteMeta(literal), `\*`, ".*"))
+		switch {
+		case i == len(parameters) || parameters[i] == "{$}":
+		case strings.HasSuffix(parameters[i], "...}"):
+			expr.WriteString(".*")
+		default:
+			expr.WriteString("[^/]+")
+		}
+	}
+	paths, err := regexp.Compile("(?s)^" + expr.String() + "$")
+	if err != nil { // it is not UTF-8, and matches only as text
+		return
+	}
+	x.candidates.add(withWildcards(route), int32(len(x.templates)))
+	x.templates = append(x.templates, template{paths, id})
+}
+
+// lowest returns the lowest ID below limit whose route matches path, or else limit.
+func (x *templateIndex) lowest(path string, limit int) int {
+	if x.templates == nil {
+		return limit
+	}
+	x.candidates.search(path, func(positions []int32) {
+		for _, i := range positions {
+			if t := &x.templates[i]; t.id < limit && t.paths.MatchString(path) {
+				limit = t.id
+			}
+		}
+	})
+	return limit
+}
+
+// weightOf returns the weight of a request. No spelling of its path makes it cheaper.
+func (w *weigher) weightOf(p *Policy, req *Request) int64 {
+	value := p.value(req, w.by)
+	if w.normalizer != asRoute {
+		return w.weight(value)
+	}
+	r, ok := routingOf(req, value)
+	if !ok {
+		return w.weight(value)
+	}
+	best := len(w.weights)
+	for _, pattern := range r.patterns {
+		if pattern != "" {
+			best = min(best, w.rankText(pattern))
+		}
+	}
+	return max(w.at(min(best, w.rank(r.path))), w.at(min(best, w.rank(r.spelling))))
+}
+
+// Path returns the normalized path of an absolute URL or a request target. It decodes escapes,
+// removes dot segments (RFC 3986, sections 6.2.2 and 5.2.4) and collapses repeated slashes.
+// Otherwise a client could bypass a limit on /pages/* by requesting /%70ages/1. %2F is not a
+// separator and stays encoded, as does %25, which keeps the two distinct.
+//
+// Path parameters are kept, because not every service treats /a;b as /a. They are dropped from
+// empty and dot segments, because servlet containers resolve /x/..;/a to /a. Other equivalences
+// that only some services have, such as /A and /a/, are left to Route.
+func Path(uri string) string {
+	if isClean(uri) {
+		return uri
+	}
+	return cleanPath(uri)
+}
+
+// isClean reports whether cleanPath would certainly leave uri unchanged.
+func isClean(uri string) bool {
+	for i := range len(uri) {
+		switch uri[i] {
+		case '%', ';', '?', '#':
+			return false
+		case '/', '.':
+			if i > 0 && uri[i-1] == '/' {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func cleanPath(uri string) string {
+	if scheme, rest, found := strings.Cut(uri, "://"); found && !strings.ContainsAny(scheme, "/?#") {
+		uri = "/"
+		if begin := strings.IndexAny(rest, "/?#"); begin >= 0 && rest[begin] == '/' {
+			uri = rest[begin:]
+		}
+	}
+	if end := strings.IndexAny(uri, "?#"); end >= 0 {
+		uri = uri[:end]
+	}
+	if !strings.HasPrefix(uri, "/") {
+		return uri // the * of OPTIONS, or the host and port of CONNECT
+	}
+	segments := strings.Split(uri, "/")
+	for i, s := range segments {
+		if name, _, has := strings.Cut(s, ";"); has {
+			if text, err := url.PathUnescape(name); err == nil && (text == "" || text == "." || text == "..") {
+				s = name
+			}
+		}
+		// An invalid escape is kept. No valid path normalizes to the same text.
+		if text, err := url.PathUnescape(s); err == nil {
+			segments[i] = segmentEscaper.Replace(text)
+		}
+	}
+	clean := path.Clean(strings.Join(segments, "/"))
+	if last := segments[len(segments)-1]; clean != "/" && (last == "" || last == "." || last == "..") {
+		clean += "/" // RFC 3986 keeps the trailing slash, unlike path.Clean
+	}
+	return clean
+}
+
+var segmentEscaper = strings.NewReplacer("%", "%25", "/", "%2F")
 
 // Clients can spell the values of these attributes in several equivalent ways, so conditions
 // normalize them.

@@ -43,7 +43,7 @@ func grammarWords(t *testing.T) (words []string) {
 		t.Fatal(err)
 	}
 	for _, name := range files {
-		if strings.HasSuffix(name, "_test.go") || name == "stored.go" || name == "readstored.go" { // which read no files
+		if strings.HasSuffix(name, "_test.go") || name == "override.go" || name == "override_parse.go" { // which read no files
 			continue
 		}
 		source, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
@@ -130,7 +130,7 @@ func TestLanguage(t *testing.T) {
 	}
 	for _, word := range read {
 		if !slices.Contains(listed, word) {
-			t.Errorf("%q is not in the table of the language: add a line at its end, in language.go. Else no member that lacks the word is found", word)
+			t.Errorf("%q is not in the table of the language: add a line at its end, in parse_language.go. Else no member that lacks the word is found", word)
 		}
 	}
 	if len(read) < 60 {

@@ -1,9 +1,13 @@
 package policy
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"math"
+	"math/bits"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -136,4 +140,97 @@ func wholeRate(count, period string) string {
 		return ""
 	}
 	return FormatRate(bucket.Limit{Count: n, Per: per * scale})
+}
+
+// maxWindows is how many windows a rate in code may have.
+const maxWindows = 8
+
+// ParseWindows parses a rate in code with up to 8 windows, such as "5/s; 1000/d". Each is as for
+// ParseInlineRate, and only the shortest may be paced. The results are for Request.Limit and Request.Longer.
+func ParseWindows(text string) (shortest bucket.Limit, longer []bucket.Limit, err error) {
+	switch n := strings.Count(text, ";") + 1; {
+	case n == 1:
+		shortest, err = ParseInlineRate(text)
+		return shortest, nil, err
+	case n > maxWindows:
+		return shortest, nil, fmt.Errorf("the rate has %d windows, want at most %d", n, maxWindows)
+	}
+	var all []bucket.Limit
+	for part := range strings.SplitSeq(text, ";") {
+		l, err := ParseInlineRate(strings.Trim(part, " "))
+		if err != nil {
+			return shortest, nil, fmt.Errorf("window %d: %w", len(all)+1, err)
+		}
+		all = append(all, l)
+	}
+	slices.SortStableFunc(all, func(a, b bucket.Limit) int { return cmp.Compare(a.Per, b.Per) })
+	for i, l := range all {
+		if i > 0 && l.Algorithm == bucket.Pacer {
+			return shortest, nil, errors.New("only the shortest window can be paced")
+		}
+		for _, other := range all[:i] {
+			if other.Per == l.Per || PeriodClass(other) == PeriodClass(l) {
+				return shortest, nil, fmt.Errorf("the windows %s and %s would share their counts: "+
+					"remove one, or make one period at least twice the other", FormatRate(other), FormatRate(l))
+			}
+		}
+	}
+	return all[0], all[1:], nil
+}
+
+// PeriodClass returns a number from 0 to 29 for an inline limit. Those of one name, key and class share their
+// counts. A class has the periods from 125 ms times a power of two up to twice that.
+func PeriodClass(l bucket.Limit) int {
+	const unit = 125 * time.Millisecond
+	const last = 29   // it begins at 388 days
+	if l.Count == 0 { // it never refills, whichever period it names
+		return last
+	}
+	period := l.Per
+	if l.Algorithm != bucket.TokenBucket && period == 0 { // a calendar window
+		period = l.Window()
+	}
+	return min(bits.Len64(uint64(period/unit)), last)
+}
+
+// ParseInlineRate parses a rate in code. It is ParseRate, but the period may also be what a time.Duration
+// prints, as in "5/1m0s" or "5/1.5s". A rate such as "17/3s sliding" is a sliding window, which admits at
+// most 17 in any three seconds. "17/3s paced" is a pacer, in which up to 17 requests wait for their turns,
+// for at most AnyWait.
+func ParseInlineRate(text string) (bucket.Limit, error) {
+	if rate, paced := strings.CutSuffix(strings.TrimRight(text, " "), " paced"); paced {
+		l, err := parseRateWith(strings.TrimRight(rate, " "), parseCount, parseInlinePeriod)
+		l.Algorithm = bucket.Pacer
+		l.MaxWait = AnyWait
+		return l, err
+	}
+	rate, sliding := strings.CutSuffix(strings.TrimRight(text, " "), " sliding")
+	if !sliding {
+		return parseRateWith(text, parseCount, parseInlinePeriod)
+	}
+	l, err := parseRateWith(strings.TrimRight(rate, " "), parseCount, parseInlinePeriod)
+	l.Algorithm = bucket.SlidingWindow
+	return l, err
+}
+
+// goDuration matches hours, minutes and seconds in whole nanoseconds. A fraction must not end in 0, because
+// "1.000s" could mean a thousand seconds.
+var goDuration = regexp.MustCompile(strings.ReplaceAll(
+	`^(Nh)?(Nm)?(N(\.\d{0,8}[1-9])?s|N(\.\d{0,5}[1-9])?ms|N(\.\d{0,2}[1-9])?[u\x{b5}\x{3bc}]s)?$`, "N", `(0|[1-9]\d*)`))
+
+// parseInlinePeriod is parsePeriod, and also accepts a formatted time.Duration. Policies do not, because
+// older nodes must be able to read them.
+func parseInlinePeriod(text string) (time.Duration, *syntaxError) {
+	per, bad := parsePeriod(text)
+	if bad == nil || text == "" || !goDuration.MatchString(text) {
+		return per, bad
+	}
+	per, err := time.ParseDuration(text)
+	switch {
+	case err != nil:
+		return 0, &syntaxError{1, "want a period of at most 292 years"}
+	case per == 0:
+		return 0, &syntaxError{1, "want a period above zero"}
+	}
+	return per, nil
 }

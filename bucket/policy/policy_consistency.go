@@ -3,6 +3,9 @@ package policy
 import (
 	"fmt"
 	"math"
+	"regexp"
+	"slices"
+	"strconv"
 	"time"
 
 	"go.yaml.in/yaml/v3"
@@ -10,6 +13,71 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/redis"
 )
+
+// Consistency selects who may decide a limit's checks.
+type Consistency uint8
+
+const (
+	// Leased lets a key's owner lease tokens to the nodes that check the key most, which then
+	// decide locally. Leased tokens have left the owner's bucket, so no more is admitted than with
+	// Direct. But unspent leased tokens are unavailable to other nodes.
+	Leased Consistency = iota
+	// Direct disables leases. The key's owner decides every check, which costs other nodes a round
+	// trip.
+	Direct
+	// Strict has Redis decide every check. It stays exact when nodes fail, and costs a round trip
+	// to Redis.
+	Strict
+)
+
+var consistencies = []string{"leased", "direct", "strict"}
+
+// String returns the name used in YAML, or "unknown" for an invalid value.
+func (c Consistency) String() string {
+	if int(c) < len(consistencies) {
+		return consistencies[c]
+	}
+	return "unknown"
+}
+
+// Leased reports whether the policy's keys can be leased. A lease covers all limits of a key, so
+// every limit must be Leased, and none may be a pacer, a sliding window, a first-hit window or a
+// concurrency limit. It does not allocate.
+func (p *Policy) Leased() bool {
+	return !slices.ContainsFunc(p.Limits, func(l Limit) bool {
+		return l.Consistency != Leased || !l.Algorithm.Lends() || l.InFlight
+	})
+}
+
+// IsStrict reports whether the policy's limits are Strict. Either all are, including shadow limits,
+// or none is. It does not allocate.
+func (p *Policy) IsStrict() bool { return len(p.Limits) > 0 && p.Limits[0].Consistency == Strict }
+
+// strictness reports whether the policy, including its tiers and overrides, has strict limits, and
+// whether it has other limits.
+func (p *Policy) strictness() (hasStrict, hasOther bool) {
+	scan := func(limits []Limit) {
+		for _, l := range limits {
+			hasStrict, hasOther = hasStrict || l.Consistency == Strict, hasOther || l.Consistency != Strict
+		}
+	}
+	scan(p.Limits)
+	for _, group := range p.plans() {
+		for _, plan := range group.plans {
+			scan(plan.Limits)
+		}
+	}
+	return hasStrict, hasOther
+}
+
+// mixedStrictProblem returns a message if the policy mixes strict and other limits, or "".
+func (p *Policy) mixedStrictProblem() string {
+	if some, others := p.strictness(); some && others {
+		return "consistency: strict and non-strict limits cannot be mixed: set it once, on the policy, " +
+			"or split the policy in two and link them using with"
+	}
+	return ""
+}
 
 // Strictness configures how Redis decides a Strict policy. The zero value makes one exact call per
 // check.
@@ -133,4 +201,147 @@ func (p *Policy) strictProblems() (problems []string) {
 		}
 	}
 	return problems
+}
+
+// MaxSample is the maximum of Policy.Sample.
+const MaxSample = 1000
+
+var percentage = regexp.MustCompile(`^(0|[1-9][0-9]{0,5})(?:\.([0-9]{1,6}))?%$`)
+
+// parseSample parses a percentage such as "10%" or "2.5%" as one check in n, for n from 1 to
+// MaxSample. On failure, want describes a valid value.
+func parseSample(text string) (n int, want string) {
+	m := percentage.FindStringSubmatch(text)
+	if m == nil {
+		return 0, "want a percentage of the checks, such as 10%"
+	}
+	share, _ := strconv.ParseInt(m[1]+m[2], 10, 64) // at most twelve digits
+	total := int64(100)
+	for range m[2] {
+		total *= 10
+	}
+	if share > total {
+		return 0, "want at most 100%, which is every check"
+	}
+	if share == 0 || nearestSample(share, total) > MaxSample {
+		return 0, "want at least " + formatSample(MaxSample)
+	}
+	if n := nearestSample(share, total); isSample(n, share, total) {
+		return int(n), ""
+	}
+	below := int(total / share)
+	return 0, fmt.Sprintf("want one check in N for a whole number N, such as %s (one in %d) or %s (one in %d)",
+		formatSample(below), below, formatSample(below+1), below+1)
+}
+
+// formatSample returns the shortest percentage that parseSample parses as n, for n from 1 to
+// MaxSample.
+func formatSample(n int) string {
+	for decimals, scale := 0, int64(1); ; decimals, scale = decimals+1, scale*10 {
+		total := 100 * scale
+		share := nearestSample(int64(n), total)
+		if share > 0 && nearestSample(share, total) == int64(n) && isSample(int64(n), share, total) {
+			return strconv.FormatFloat(float64(share)/float64(scale), 'f', decimals, 64) + "%"
+		}
+	}
+}
+
+// nearestSample returns total/share, rounded to the nearest integer.
+func nearestSample(share, total int64) int64 { return (2*total + share) / (2 * share) }
+
+// isSample reports whether n*share is within 1% of total, so that both 33% and 33.3% mean a third.
+func isSample(n, share, total int64) bool {
+	off := total - n*share
+	return max(off, -off)*100 <= total
+}
+
+// sampleProblems describes everything that is wrong with p.Sample.
+func (p *Policy) sampleProblems() []string {
+	if p.Sample < 0 || p.Sample > MaxSample {
+		return []string{fmt.Sprintf("sample: one check in %d, want one in 1 to %d", p.Sample, MaxSample)}
+	}
+	if p.Sample <= 1 {
+		return nil
+	}
+	if p.CostAfter {
+		return []string{fmt.Sprintf("sample: one check in %d, but cost.after must charge every request: remove sample",
+			p.Sample)}
+	}
+	var problems []string
+	direct := -1
+	unleasable := -1
+	smallest := -1
+	for i, l := range p.Limits {
+		if l.InFlight {
+			return []string{fmt.Sprintf("sample: one check in %d, but limit %d is in_flight, "+
+				"which must count every request: remove sample", p.Sample, i+1)}
+		}
+		if direct < 0 && (l.Consistency == Direct || l.Consistency == Strict) {
+			direct = i
+		}
+		if unleasable < 0 && !l.Algorithm.Lends() {
+			unleasable = i
+		}
+		// Skip invalid limits: they are reported elsewhere, and their burst may be a placeholder.
+		if l.Validate() == nil && (smallest < 0 || l.Burst < p.Limits[smallest].Burst) {
+			smallest = i
+		}
+	}
+	if direct >= 0 {
+		problems = append(problems, fmt.Sprintf("sample: one check in %d, but limit %d is %v, "+
+			"which must decide every check: remove one of the two", p.Sample, direct+1, p.Limits[direct].Consistency))
+	}
+	if !p.hasUniformCost() {
+		problems = append(problems, fmt.Sprintf("sample: one check in %d, but the limits count different units, "+
+			"are weighted, have conditions or are in shadow mode: remove sample", p.Sample))
+	}
+	if unleasable >= 0 {
+		problems = append(problems, fmt.Sprintf("sample: one check in %d, but limit %d is a %v, "+
+			"which must decide every check: remove sample", p.Sample, unleasable+1, p.Limits[unleasable].Algorithm))
+	}
+	if smallest >= 0 && int64(p.Sample) > p.Limits[smallest].Burst {
+		fits := max(1, int(p.Limits[smallest].Burst))
+		problems = append(problems, fmt.Sprintf("sample: at one check in %d, a decided check consumes up to %d tokens, "+
+			"more than the burst %d of limit %d: lower it to one in %d (%s), or raise the burst",
+			p.Sample, p.Sample, p.Limits[smallest].Burst, smallest+1, fits, formatSample(fits)))
+	}
+	return problems
+}
+
+// hasUniformCost reports whether all limits are enforced, unconditional and unweighted, and count
+// the same unit.
+func (p *Policy) hasUniformCost() bool {
+	return p.Weights.By == "" && !slices.ContainsFunc(p.Limits, func(l Limit) bool {
+		return l.countedUnit() != p.Limits[0].countedUnit() || l.Shadow || len(l.When) > 0
+	})
+}
+
+// Unreachable is a limit's fallback for a check that cannot be decided in time, because the key's
+// owner is down, slow, partitioned, or out of memory for new keys. Such decisions are Degraded.
+// Checks that are decided with leased tokens need no fallback, and a cost above the burst is denied
+// regardless.
+//
+// A policy's limits may have different fallbacks. If any is UnreachableDeny, the check is denied.
+// Otherwise limits with UnreachableAllow are skipped, and the rest must all admit the check.
+type Unreachable uint8
+
+const (
+	// UnreachableLocal lets each of N nodes admit 1/N of the rate and burst. Together they admit at
+	// most the limit, or twice the limit while the owner still serves the nodes that can reach it.
+	UnreachableLocal Unreachable = iota
+	// UnreachableDeny fails closed, so the limit is never exceeded. DecidedBy is Timeout.
+	UnreachableDeny
+	// UnreachableAllow fails open. DecidedBy is Timeout unless another limit of the policy used its
+	// local share.
+	UnreachableAllow
+)
+
+var unreachables = []string{"local", "deny", "allow"}
+
+// String returns the name used in YAML, or "unknown" for an invalid value.
+func (u Unreachable) String() string {
+	if int(u) < len(unreachables) {
+		return unreachables[u]
+	}
+	return "unknown"
 }

@@ -1,11 +1,102 @@
 package policy
 
 import (
+	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
+
+// ModelName returns the name of a model without the parts that its provider treats as optional: Gemini's
+// prefix "models/", and Ollama's default registry, namespace and tag. Bills and reports use this name.
+// Conditions, weights, prices and keys also ignore its case, as Ollama does.
+func ModelName(text string) string {
+	const tag = ":latest"
+	for _, prefix := range [...]string{"models/", "registry.ollama.ai/", "library/"} {
+		if n := len(prefix); len(text) > n && text[n-1] == '/' && strings.EqualFold(text[:n], prefix) {
+			text = text[n:]
+		}
+	}
+	if end := len(text) - len(tag); end > 0 && text[end] == ':' && strings.EqualFold(text[end:], tag) {
+		return text[:end]
+	}
+	return text
+}
+
+// foldedModel returns the form in which the names of models are compared.
+func foldedModel(text string) string { return strings.ToLower(ModelName(text)) }
+
+// modelPattern normalizes a pattern. An optional part next to a "*" stays, because "models/*" and
+// "*:latest" would otherwise match every model.
+func modelPattern(text string) string {
+	text = strings.ToLower(text)
+	name := ModelName(text)
+	if strings.HasPrefix(name, "*") != strings.HasPrefix(text, "*") || strings.HasSuffix(name, "*") != strings.HasSuffix(text, "*") {
+		return text
+	}
+	return name
+}
+
+// untagged returns the model of a pattern for all of its tags, such as "llama3:*", or "". That pattern also
+// matches the name without a tag.
+func (s normalizer) untagged(pattern string) string {
+	if name, ok := strings.CutSuffix(pattern, ":*"); ok && s == asModel && !strings.Contains(name, "*") {
+		return foldedModel(name)
+	}
+	return ""
+}
+
+// MatchesModel reports whether a model matches a pattern, as in a Condition on the attribute "model".
+func MatchesModel(pattern, model string) bool {
+	if matches(pattern, model) {
+		return true
+	}
+	whole, name := asModel.forms(model)
+	normalized := modelPattern(pattern)
+	return matches(normalized, whole) || matches(normalized, name) || (name != "" && name == asModel.untagged(pattern))
+}
+
+// modelSpellings maps the folded names of models to their spelling in the policies. A billing system compares
+// names exactly, so a caller must not choose their case. Lower case would not do: it would no longer match
+// the prices that such a system has for a name like Qwen/Qwen3-8B.
+type modelSpellings map[string]string
+
+// newModelSpellings collects the names in the prices, and then those among the allowed models.
+func newModelSpellings(d *Definition) modelSpellings {
+	s := modelSpellings{}
+	if d.Prices != nil && d.Prices.by() == modelAttribute {
+		s.add(slices.Collect(maps.Keys(d.Prices.Of)))
+	}
+	if a := d.AllowedModels; a != nil {
+		lists := slices.AppendSeq([][]string{a.Default}, maps.Values(a.Keys))
+		for _, byName := range []map[string][]string{a.Users, a.Tenants, a.Tiers} {
+			lists = slices.AppendSeq(lists, maps.Values(byName))
+		}
+		s.add(slices.Concat(lists...))
+	}
+	return s
+}
+
+// add sorts patterns, so that all nodes choose the same of several spellings.
+func (s modelSpellings) add(patterns []string) {
+	slices.Sort(patterns)
+	for _, pattern := range patterns {
+		if folded := foldedModel(pattern); s[folded] == "" && !strings.Contains(pattern, "*") {
+			s[folded] = ModelName(pattern)
+		}
+	}
+}
+
+// billed returns the name under which a model is billed.
+func (s modelSpellings) billed(model string) string {
+	name := ModelName(model)
+	if len(s) == 0 {
+		return name
+	}
+	return cmp.Or(s[strings.ToLower(name)], name)
+}
 
 // AllowedModels lists the models that the customers of the daemon's LLM proxy may use. Each list has
 // patterns, in which "*" matches any text. An empty list allows no model.
@@ -125,4 +216,60 @@ func (r *reader) expectText(n *yaml.Node, where, want string) bool {
 		r.errorf(n, "%san empty text: want %s", where, want)
 	}
 	return n.Value != ""
+}
+
+// LLMProxy says which calls the daemon's LLM proxy refuses, besides those to models that are not allowed.
+type LLMProxy struct {
+	// RefuseUnknownIDs refuses calls that name an object at the provider whose owner is not known.
+	RefuseUnknownIDs bool
+	// RefuseUnpriced refuses calls that ask for media, tools or service tiers without a price.
+	RefuseUnpriced bool
+	// Pause names the policy whose key is paused when a provider answers 429, or is empty. That policy
+	// is pausable, and its key is the upstream and the model.
+	Pause string
+}
+
+// LLMProxy returns the set's settings for the LLM proxy.
+func (s *Set) LLMProxy() LLMProxy {
+	if s == nil {
+		return LLMProxy{}
+	}
+	return s.def.LLMProxy
+}
+
+var llmProxyGrammar = grammar{
+	name: "llm_proxy", fields: []string{"allowed_models", "refuse_unknown_ids", "refuse_unpriced", "pause"},
+}
+
+// llmProxy reads the llm_proxy section. It returns the value of pause, or nil.
+func (r *reader) llmProxy(n *yaml.Node) (pause *yaml.Node) {
+	section := r.mapping(n, "llm_proxy: ", llmProxyGrammar)
+	if section == nil {
+		return nil
+	}
+	if v := section.values["allowed_models"]; v != nil {
+		r.allowedModels(v)
+	}
+	if v := section.values["refuse_unknown_ids"]; v != nil {
+		r.LLMProxy.RefuseUnknownIDs = r.boolean(v, "llm_proxy: refuse_unknown_ids: ")
+	}
+	if v := section.values["refuse_unpriced"]; v != nil {
+		r.LLMProxy.RefuseUnpriced = r.boolean(v, "llm_proxy: refuse_unpriced: ")
+	}
+	return section.values["pause"]
+}
+
+// pausedPolicy reads the pause of llm_proxy, after the policies.
+func (r *reader) pausedPolicy(n *yaml.Node) {
+	if n == nil || len(r.err.Problems) > 0 { // a policy with a problem may be missing
+		return
+	}
+	for _, p := range r.policies {
+		isByModel := len(p.Key) == 2 && slices.Contains(p.Key, "upstream") && slices.Contains(p.Key, "model")
+		if p.Name == n.Value && p.Pausable && isByModel {
+			r.LLMProxy.Pause = p.Name
+			return
+		}
+	}
+	r.errorf(n, "llm_proxy: pause: want the name of a policy that has pausable: true and key: [upstream, model]")
 }

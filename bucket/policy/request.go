@@ -1,6 +1,11 @@
 package policy
 
 import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -132,3 +137,111 @@ func (r *Request) IsTake() bool { return !r.CheckOnly && !r.Refund }
 
 // hasKey reports whether the request has an explicit key.
 func (r *Request) hasKey() bool { return r.Parts != nil || r.Key != "" }
+
+// A Phase says when a gateway or a middleware sends a check. It matters to policies with CostAfter.
+type Phase uint8
+
+const (
+	// AnyPhase is the default. Policies with CostAfter charge the cost in full, and never deny.
+	AnyPhase Phase = iota
+	// Admission precedes the request. Policies with CostAfter admit it if its cost fits and each of
+	// their limits has something left. If it has a cost in some limit of such a policy, it consumes at
+	// least one token of each.
+	Admission
+	// Completion reports what an admitted request has used. It matches only policies with CostAfter,
+	// which do not count the request itself again. An inline limit charges its cost in full, as they do.
+	Completion
+)
+
+// RequestCount returns the request's cost in the unit Requests.
+func (r *Request) RequestCount() int64 {
+	n := max(r.Cost, r.Costs[Requests])
+	if r.Phase == Completion {
+		return n
+	}
+	return max(n, 1)
+}
+
+// HasUnits reports whether the set knows a unit other than Requests.
+func (s *Set) HasUnits() bool { return len(s.units()) > 0 }
+
+// CostUnits appends the units whose costs the limits of a variant count, unless into has them. A
+// price stands for the units that it is computed from. p must belong to a Set.
+func (p *Policy) CostUnits(into []string) []string {
+	for _, units := range [...][]string{p.units, p.PricedUnits()} {
+		for _, unit := range units {
+			if unit != inFlightUnit && (unit != Price || p.pricer == nil) && !slices.Contains(into, unit) {
+				into = append(into, unit)
+			}
+		}
+	}
+	return into
+}
+
+type identityKey struct{}
+
+// WithIdentity returns a context for one Check or Reserve, and the place where a node stores the owner
+// of the request's API key. That stays zero unless the node has verified the key. Package api does not
+// send it.
+func WithIdentity(ctx context.Context) (context.Context, *APIKey) {
+	owner := new(APIKey)
+	return context.WithValue(ctx, identityKey{}, owner), owner
+}
+
+// ReportIdentity stores the user, tenant and tier of k if ctx comes from WithIdentity.
+func ReportIdentity(ctx context.Context, k *APIKey) {
+	if owner, ok := ctx.Value(identityKey{}).(*APIKey); ok {
+		owner.User = k.User
+		owner.Tenant = k.Tenant
+		owner.Tier = k.Tier
+	}
+}
+
+// A policy can be keyed by a credential without declaring it a secret. Such a value selects buckets and
+// overrides like any other, but is not shown.
+
+const (
+	// secretsAttribute lists, separated by commas, the attributes that a listener has read from headers that
+	// carry credentials. explicitKey stands for Request.Key.
+	secretsAttribute = "secret_attributes"
+	explicitKey      = "(key)"
+	// minTokenBytes tells a token from the rest of a name, such as "Bearer Ltd".
+	minTokenBytes = 12
+)
+
+// IsCredential reports whether a value of the request must not be shown, whatever its attribute: it has
+// the form of a credential, or comes from a header that carries one.
+func (r *Request) IsCredential(value string) bool {
+	if hasCredentialForm(value) {
+		return true
+	}
+	names := r.Attributes[secretsAttribute]
+	if names == "" || value == "" {
+		return false
+	}
+	for name := range strings.SplitSeq(names, ",") {
+		if r.Attributes[name] == value || (name == explicitKey && r.Key == value) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasCredentialForm reports whether a value is a bearer token, Basic credentials, a JWT or a generated API key.
+func hasCredentialForm(value string) bool {
+	switch {
+	case len(value) < minTokenBytes:
+		return false
+	case strings.HasPrefix(value, apiKeyPrefix):
+		return true
+	case strings.HasPrefix(value, "eyJ"):
+		return strings.Count(value, ".") >= 2
+	case strings.EqualFold(value[:len(basic)], basic):
+		credentials, err := base64.StdEncoding.DecodeString(strings.TrimSpace(value[len(basic):]))
+		return err == nil && bytes.ContainsRune(credentials, ':')
+	case strings.EqualFold(value[:len(bearer)], bearer):
+		token := BareKey(value)
+		return len(token) >= minTokenBytes && !strings.Contains(token, " ")
+	}
+	return false
+}

@@ -2,10 +2,147 @@ package policy
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
+
+// A ResetRequest names a key whose usage is to be cleared.
+type ResetRequest struct {
+	// Policy is required. Policies that are decided with it keep their usage.
+	Policy string
+	// Key, Parts and Attributes identify the key as in a Request. An API key among the attributes
+	// determines the user and the tenant. Without one, those attributes are taken as given.
+	Key        string
+	Parts      []string
+	Attributes map[string]string
+	// Name selects one limit of the policy. Default: all limits.
+	Name string
+	// Inline also resets the limit that the key's requests carry (Request.Limit). The policy need not
+	// exist then.
+	Inline bool
+}
+
+// Request returns a check of the key that r names.
+func (r *ResetRequest) Request() Request {
+	return Request{Policy: r.Policy, Key: r.Key, Parts: r.Parts, Attributes: r.Attributes}
+}
+
+// A ResetResult describes a completed reset.
+type ResetResult struct {
+	// Cleared reports that the key had usage. If it is false, the reset changed nothing.
+	Cleared bool `json:"cleared"`
+}
+
+// MaxPause is the longest pause of a key.
+const MaxPause = time.Hour
+
+// pauseDefects validates Pausable.
+func (p *Policy) pauseDefects() []defect {
+	if !p.Pausable {
+		return nil
+	}
+	isEnforcedRate := func(l Limit) bool { return !l.InFlight && !l.Shadow }
+	isStrict := func(l Limit) bool { return l.Consistency == Strict }
+	var problem string
+	switch all := slices.Concat(p.Limits, limitsOf(p.Name, p.Tiers), limitsOf(p.Name, p.Overrides)); {
+	case slices.ContainsFunc(all, isStrict):
+		problem = "Redis knows nothing of pauses: use consistency: direct, or pause another policy and name it in with"
+	case p.Sample > 1:
+		problem = "a sampled policy repeats earlier admissions during a pause: remove one of the two"
+	case p.BlockFor != 0:
+		problem = "block_for would ban the keys that resume after a pause: move it to another policy"
+	case p.CostAfter:
+		problem = "requests whose cost is known only afterwards cannot resume at a rate: remove after, and reserve instead"
+	case len(p.RedisKeys) > 0:
+		problem = "the Redis listener cannot report a pause: remove redis_keys"
+	case !slices.ContainsFunc(all, isEnforcedRate):
+		problem = "only an enforced rate or quota can be paused, and the policy has none: add one, or remove pausable"
+	default:
+		return nil
+	}
+	return []defect{{"pausable", -1, "pausable: " + problem}}
+}
+
+// A TopUp adds prepaid credits to the balance of one key.
+type TopUp struct {
+	// Policy has the credit limit. Key, Parts or Attributes name the key, as in a Request.
+	Policy     string
+	Key        string
+	Parts      []string
+	Attributes map[string]string
+	// Amount is a count, or an exact decimal for a price, such as "20" or "0.5". A negative amount takes
+	// credits back.
+	Amount string
+	// ID is the idempotency key, such as the ID of the payment. It is required. A key remembers at least
+	// its last 1,000, once its cluster is finalized.
+	ID string
+}
+
+// A Balance is the state of a key's credits, in exact decimals.
+type Balance struct {
+	// Balance is Granted minus Used. It is negative if the key is in debt.
+	Balance string `json:"balance"`
+	// Granted is the policy's credits plus all top-ups.
+	Granted string `json:"granted"`
+	// Used includes open reservations.
+	Used string `json:"used"`
+}
+
+// A TopUpResult is the Balance after a TopUp.
+type TopUpResult struct {
+	Balance string `json:"balance"`
+	Granted string `json:"granted"`
+	Used    string `json:"used"`
+	// Repeated reports that the ID was known, so that nothing was added.
+	Repeated bool `json:"repeated"`
+	// Warning is set if the top-up was added, but may repeat a recent one whose ID the key has forgotten,
+	// or if the balance omits top-ups under a former name of the limit.
+	Warning string `json:"warning,omitempty"`
+}
+
+// ErrTopUpConflict means that the ID of a TopUp was used with another amount.
+var ErrTopUpConflict = errors.New("a top-up with this id had another amount: use a new id for each payment")
+
+// ParseTopUp converts TopUp.Amount to tokens of the policy's credit limit. The error wraps ErrInvalid.
+func (p *Policy) ParseTopUp(amount string) (int64, error) {
+	i := p.CreditLimit()
+	if i < 0 {
+		return 0, fmt.Errorf("%w: policy %s has no credits: add a limit such as {requests: {credits: 0}}",
+			ErrInvalid, quoted(p.Name))
+	}
+	parse := parseCount
+	if p.IsPrice(i) {
+		parse = parseMoney
+	}
+	digits, negative := strings.CutPrefix(amount, "-")
+	n, bad := parse(digits)
+	switch {
+	case bad != nil:
+		return 0, fmt.Errorf("%w: amount %s: %s", ErrInvalid, quoted(amount), bad.want)
+	case n == 0:
+		return 0, fmt.Errorf("%w: amount is 0: want the credits to add", ErrInvalid)
+	case negative:
+		return -n, nil
+	}
+	return n, nil
+}
+
+// FormatCredits formats tokens of the policy's credit limit as an exact decimal. p must have one.
+func (p *Policy) FormatCredits(n int64) string {
+	switch {
+	case !p.IsPrice(p.CreditLimit()):
+		return strconv.FormatInt(n, 10)
+	case n < 0:
+		return "-" + p.FormatCredits(-n)
+	}
+	text := fmt.Sprintf("%d.%0*d", n/PriceScale, decimals, n%PriceScale)
+	return strings.TrimSuffix(strings.TrimRight(text, "0"), ".")
+}
 
 // An Edition is a policy revision, applied at one node for the whole cluster. If nodes have
 // different revisions, the higher number wins everywhere. Concurrent revisions can have the same
@@ -101,4 +238,32 @@ type NodeEdition struct {
 	Error   string `json:"error,omitempty"`
 	// Lacks explains why the node cannot enforce the policies as written: it has no Redis address.
 	Lacks string `json:"lacks,omitempty"`
+}
+
+// A LossCheck selects the edits that a node refuses to apply. The zero value refuses none.
+type LossCheck uint8
+
+const (
+	// RefuseLostUsage refuses an edit that gives an unnamed durable limit another implicit name, while
+	// keys have usage or top-ups under the former one.
+	RefuseLostUsage LossCheck = iota + 1
+	// RefuseLostSettings also refuses a rename, or a change of key, unit, store or credits, that affects
+	// existing overrides, top-ups or holders of a tier.
+	RefuseLostSettings
+)
+
+// ErrLoss is wrapped by the error for policies that a LossCheck has refused.
+var ErrLoss = errors.New("nothing was applied, because the edit detaches what customers have")
+
+type lossCheckKey struct{}
+
+// WithLossCheck returns a context that makes a node's Apply perform the check.
+func WithLossCheck(ctx context.Context, check LossCheck) context.Context {
+	return context.WithValue(ctx, lossCheckKey{}, check)
+}
+
+// LossCheckOf returns the check that WithLossCheck has set.
+func LossCheckOf(ctx context.Context) LossCheck {
+	check, _ := ctx.Value(lossCheckKey{}).(LossCheck)
+	return check
 }

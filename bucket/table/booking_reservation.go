@@ -193,3 +193,111 @@ func (b *reservation) keep(g *Group, mask uint16, cost int64, perLimit []int64) 
 	}
 	return slices.Max(all), all
 }
+
+// A raise is a later request for an open reservation. It is recorded so that it can be undone if
+// another key denies it, and so that its tokens are refunded as of the time they were consumed.
+//
+// Older nodes ignore the raises in a replica. Without them, the tokens stay booked until the
+// settlement, and count as consumed with the first ones. That only admits less.
+type raise struct {
+	try    uint64
+	at     bucket.Instant
+	before reservation // its group is not pinned: only the tags of its limits are read
+}
+
+const (
+	// maxRaises bounds the raises of a reservation. The oldest are forgotten.
+	maxRaises = 8
+	// maxDistinctTries is how many attempts of a reservation are tracked individually. Further ones
+	// count as attempt 0, which is never dropped.
+	maxDistinctTries = 30
+)
+
+// noteRaise remembers the state of a reservation before r is applied to it.
+func (b *reservation) noteRaise(g *Group, now bucket.Instant, r *booking.Request, cost int64, perLimit []int64) {
+	more, _, _, _ := b.diff(g, cost, perLimit)
+	if b.inFlight || more == 0 && (r.Try == 0 || slices.Contains(b.tries, r.Try)) {
+		return
+	}
+	if n := len(b.raises); n > 0 {
+		// it consumed nothing
+		if last := &b.raises[n-1]; slices.Equal(last.before.costsIn(b.group), b.costsIn(b.group)) {
+			b.raises = b.raises[:n-1]
+		} else if n == maxRaises {
+			b.raises = slices.Delete(b.raises, 0, 1)
+		}
+	}
+	before := reservation{group: b.group, cost: b.cost, perLimit: b.perLimit, state: b.state, expires: b.expires}
+	b.raises = append(b.raises, raise{r.Try, now, before})
+}
+
+// dropRaise undoes an attempt if it was the last one. An earlier attempt stays, because later ones
+// rely on it.
+func (bs *bookings) dropRaise(b *reservation, try uint64, now bucket.Instant) {
+	n := len(b.raises)
+	if n == 0 || b.raises[n-1].try != try {
+		return
+	}
+	before := b.raises[n-1].before
+	perLimit := before.costsIn(b.group)
+	_, _, less, lessEach := b.diff(b.group, slices.Max(perLimit), perLimit)
+	bs.refundLatest(b, b.group, now, less, lessEach, dropped)
+	b.cost, b.perLimit = slices.Max(perLimit), perLimit
+	b.state = before.state
+	b.expires = before.expires
+	b.raises = b.raises[:n-1]
+	bs.schedule(b)
+}
+
+// A node may pay for a reservation with leased tokens. If the reservation lasts long, the node
+// transfers it to the owner. The tokens left the bucket when they were leased, so the transfer
+// consumes nothing. The node retries until it gets an answer, so the owner remembers each transfer.
+
+// paidMark returns the number under which the transfer of a reservation is remembered.
+func paidMark(number uint64) uint64 { return ^number }
+
+// adoptPaid records a lease-backed reservation. It returns false if the reservation was already
+// booked here by other means, so that the leased tokens are not needed.
+func (bs *bookings) adoptPaid(id bucket.ID, g *Group, now bucket.Instant, r *booking.Request) (ok bool, err error) {
+	switch {
+	case bs.isDone(paidMark(r.Number), now):
+		return true, nil
+	case bs.find(r.Number, now) != nil || bs.isDone(r.Number, now):
+		return false, nil
+	case !bs.hasRoomFor(id):
+		return false, bs.table.refuse(now)
+	}
+	b := &reservation{id: id, taken: now - bucket.Instant(r.PaidAgo)}
+	bs.noteInactive(b, g)
+	bs.add(r.Number, b)
+	b.extend(r, now)
+	if cost := slices.Max(r.Paid); cost == slices.Min(r.Paid) {
+		b.bookAtLeast(g, cost, nil)
+	} else {
+		b.bookAtLeast(g, cost, r.Paid)
+	}
+	bs.schedule(b)
+	bs.markChanged(r.Number)
+	bs.remember(paidMark(r.Number), now+bucket.Instant(r.Valid))
+	return true, nil
+}
+
+// applyPaid handles the transfer in an update of a lease-backed reservation. more reports whether
+// the update must then also be applied like any other.
+func (bs *bookings) applyPaid(
+	id bucket.ID, g *Group, now bucket.Instant, r *booking.Request,
+) (a Booked, more bool, err error) {
+	ok, err := bs.adoptPaid(id, g, now, r)
+	if err != nil {
+		return a, false, err
+	}
+	if b := bs.find(r.Number, now); ok && b != nil && r.Verb == booking.Ask { // it may have begun since the transfer
+		b.extend(r, now)
+		bs.schedule(b)
+		bs.markChanged(r.Number)
+	}
+	a.Decision, a.Which = bs.table.look(bs.part, id, g, now, 0, nil)
+	a.Decision.Allowed, a.Gone = ok, !ok
+	other := r.Verb == booking.Ask && !r.Granted || bs.isDone(r.Number, now) // nothing is left to apply
+	return a, ok && !other, nil
+}

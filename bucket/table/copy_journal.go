@@ -1,9 +1,12 @@
 package table
 
 import (
+	"math"
 	"slices"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/wire"
 )
 
 // A journal is a sequence of blobs that are loaded in order. Usage without its reservations and request
@@ -68,4 +71,116 @@ func (in *importer) applyJournalMark(mark uint64) {
 		bs.sweptMinute = minute
 		bs.expireDone(in.now)
 	}
+}
+
+// A journal has no record of a group without usage, so an older record on another disk would take its place.
+// A seal therefore follows an export of all groups, and states that the partition had no others.
+
+// A seal is a blob whose only record is a reservation that is gone. Its number is sealMark, plus the count of
+// the blobs that it seals. Loading it changes nothing.
+const (
+	sealMark  = 0x7365616c73000000
+	maxSealed = 1<<24 - 1
+)
+
+func isSealMark(number uint64) bool { return number&^maxSealed == sealMark }
+
+// AppendSeal appends the blob that follows a complete ExportJournal of all IDs, which took the given number of
+// blobs.
+func AppendSeal(b []byte, blobs int) []byte {
+	x := exporter{blob: b}
+	x.writeHeader(new(partition))
+	x.writeBookingHead(bookingGone, sealMark|uint64(min(blobs, maxSealed)))
+	return x.blob
+}
+
+// IsSeal reports whether b is a seal, which has no key and no count.
+func (b Batch) IsSeal() bool {
+	number, ok := b.leadingNumber()
+	return ok && isSealMark(number)
+}
+
+// SealedAt returns when the newest sealed export in one disk's journal began, or the zero time. It need not be
+// the last one, because a disk may have imported the journals of others. An export with a missing batch does
+// not count.
+func SealedAt(journal []Batch) (newest time.Time) {
+	for i, b := range journal {
+		number, ok := b.leadingNumber()
+		if !ok || !isSealMark(number) {
+			continue
+		}
+		first := i - int(number&maxSealed)
+		if first < 0 || (first < i && !isWholeExport(journal[first:i])) {
+			continue
+		}
+		began := slices.MinFunc(journal[first:i+1], func(a, b Batch) int { return a.Wall.Compare(b.Wall) }).Wall
+		if began.After(newest) {
+			newest = began
+		}
+	}
+	return newest
+}
+
+// isWholeExport reports whether the first of the batches, and no other, starts an export of all IDs.
+func isWholeExport(batches []Batch) bool {
+	number, ok := batches[0].leadingNumber()
+	return ok && number == replacesMark && countReplaced(batches) == 0
+}
+
+// Generation returns a number that changes whenever Clear or Move replaces the contents of a partition. An
+// export during which it has changed may be incomplete.
+func (t *Table) Generation(part int) uint32 { return t.generations[part].Load() }
+
+// A Batch is a snapshot of some groups of a partition.
+type Batch struct {
+	// Partition is the partition that the groups belong to.
+	Partition int
+	// Wall is the time of the snapshot, on the wall clock of the node that took it.
+	Wall time.Time
+	// Blob contains the groups, in the format of Export. If a group is in two batches, the later
+	// one applies.
+	Blob []byte
+}
+
+// labelMark starts a stored blob that a node has labelled with its origin. The length of the label (1 byte), the
+// label and the blob proper follow.
+const labelMark = 0xfe
+
+func withoutLabel(blob []byte) []byte {
+	if len(blob) < 2 || blob[0] != labelMark {
+		return blob
+	}
+	return blob[min(2+int(blob[1]), len(blob)):]
+}
+
+// SnapshotReservations returns the request IDs of a partition, and the reservations of its durable
+// groups. wall is the wall time of now.
+func (t *Table) SnapshotReservations(part int, now bucket.Instant, wall time.Time) Batch {
+	p := &t.parts[part]
+	p.mu.Lock()
+	ids := slices.DeleteFunc(p.bookings().ids(nil), func(id bucket.ID) bool {
+		b := p.bookings().lookup(id.Lo)
+		return b != nil && !b.isDurable()
+	})
+	p.mu.Unlock()
+	blob, _ := t.Export(part, ids, now, nil, math.MaxInt)
+	return Batch{part, wall, blob}
+}
+
+// HasReservations reports whether b is a non-empty result of SnapshotReservations.
+func (b Batch) HasReservations() bool {
+	number, ok := b.leadingNumber()
+	return ok && !isJournalMark(number)
+}
+
+// leadingNumber returns the number of the first record, if that is a reservation or a journal mark.
+func (b Batch) leadingNumber() (number uint64, ok bool) {
+	r := wire.New(withoutLabel(b.Blob), ErrBlob)
+	r.Byte()
+	if r.Byte() == 1 {
+		r.Int63() // how long ago the owner was lost
+	}
+	kind := r.Uvarint() & (1<<kindBits - 1)
+	ok = r.Err() == nil && kind == blobBooking
+	return r.Uint64(), ok
 }

@@ -26,4 +26,18 @@
 // has failed. [Table.Move] transfers a partition to another table in the same process.
 //
 // The package does not hash keys, know who owns a partition, send anything, or read a clock.
+//
+// # Files
+//
+//	table*    the Table, taking tokens, opening and closing partitions, statistics
+//	slot*     how a group is stored, and the logs and histories beside its slot
+//	memory*   the memory bound: sweeping, growing, spare room, deleted policies
+//	limits*   interned limits, and what a change of limits does to usage
+//	usage*    debits, refunds, resets and reads
+//	lease*    hot groups, and holds for checks of several keys
+//	booking*  reservations, in-flight slots and request IDs
+//	entry*    the settings that are stored with a key
+//	cell      the counters of the Redis listener
+//	copy*     exports, imports, journals, moves and takeovers
+//	merge*    adding the usage that a takeover has missed
 package table

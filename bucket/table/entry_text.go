@@ -1,12 +1,84 @@
 package table
 
 import (
+	"encoding/binary"
 	"maps"
+	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 
 	"github.com/drossel-dev/drossel/bucket"
 )
+
+// LineageMark starts a stored text that records from which versions its entry descends. The length of
+// that record (2 bytes, big-endian), the record and the text proper follow.
+//
+// The record is opaque to the table. Export, Unsaved, AppendEntries and StoredEntry include it, and all
+// other methods return only the text proper.
+const LineageMark = "\x03"
+
+// CutLineage splits a stored text into the record of its lineage, which may be empty, and the text proper.
+func CutLineage(stored string) (record, text string) {
+	const start = len(LineageMark) + 2
+	if len(stored) < start || stored[0] != LineageMark[0] {
+		return "", stored
+	}
+	end := min(start+int(stored[1])<<8+int(stored[2]), len(stored))
+	return stored[start:end], stored[end:]
+}
+
+func (e entry) text() string {
+	_, text := CutLineage(e.stored)
+	return text
+}
+
+// StoredEntry returns the entry of a key with its lineage, even if the partition is closed. Its Number is
+// 0 if there is none.
+func (t *Table) StoredEntry(part int, id bucket.ID) Entry {
+	p := &t.parts[part]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var e entry
+	if p.overrides != nil {
+		e = p.overrides.byID[id]
+	}
+	return Entry{id, e.number, e.stored}
+}
+
+// ExpiryMark starts the text of an entry that its owner must revise at a certain time. That time
+// follows as 8 bytes: Unix microseconds, big-endian. The table only reports such entries when they
+// are due; see Expired.
+const ExpiryMark = "\x01"
+
+// expiryOf returns when an entry is due, in Unix microseconds.
+func expiryOf(text string) int64 {
+	if len(text) < len(ExpiryMark)+8 || !strings.HasPrefix(text, ExpiryMark) {
+		return math.MaxInt64
+	}
+	return int64(binary.BigEndian.Uint64([]byte(text[len(ExpiryMark):][:8])))
+}
+
+// Expired appends the entries of an open partition that are due at now. It reports an entry until
+// that is replaced. While none is due, it does not look at them.
+func (t *Table) Expired(part int, now bucket.Instant, into []Entry) []Entry {
+	p, micros := &t.parts[part], (int64(now)+t.wall.Load())/1000
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	es := p.overrides
+	if p.closed || es == nil || micros < es.nextExpiry {
+		return into
+	}
+	es.nextExpiry = math.MaxInt64
+	for id, e := range es.byID {
+		at := expiryOf(e.text())
+		es.nextExpiry = min(es.nextExpiry, at)
+		if at <= micros {
+			into = append(into, Entry{id, e.number, e.text()})
+		}
+	}
+	return into
+}
 
 const (
 	// maxNameChanges is how many changes of a partition NameChanges can list.

@@ -58,7 +58,7 @@ type Group struct {
 	counted bool
 	// version is the highest policy revision known to contain these limits.
 	version atomic.Uint64
-	// target is set in a derived group: the pinned group that it stands in for. See drain.go.
+	// target is set in a derived group: the pinned group that it stands in for. See limits_change.go.
 	target *Group
 	// entry is the NameOf the per-key override that defines these limits, or 0.
 	entry uint64
@@ -270,3 +270,15 @@ func (ls *Limits) remove(g *Group) bool {
 
 // Pin adds a reference to g. The caller must already have one, directly or through a slot.
 func (g *Group) Pin() { g.refs.Add(1) }
+
+// HighestVersion returns the highest policy revision of any group that is in use.
+func (ls *Limits) HighestVersion() (highest uint64) {
+	ls.mu.RLock()
+	defer ls.mu.RUnlock()
+	for _, g := range ls.groups {
+		if g != nil {
+			highest = max(highest, g.Version())
+		}
+	}
+	return highest
+}

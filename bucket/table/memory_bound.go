@@ -1,11 +1,68 @@
 package table
 
 import (
+	"math"
 	"slices"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/booking"
 )
+
+// The memory bound limits what a table admits. State that was admitted elsewhere or earlier may
+// exceed it, because dropping that state would reset its usage.
+
+// overflow is how far the operation that holds a partition's lock may exceed the memory bound.
+type overflow uint8
+
+const (
+	withinBound overflow = iota
+	upToCeiling          // for state that expires within bucket.DurableWindow
+	unbounded            // for durable usage, overrides and open reservations
+	overdraft            // like unbounded, for usage that a fallback admitted
+)
+
+// Ceiling returns twice the memory bound, which is enough for the partitions of two full tables.
+// Above it, Load omits groups without a durable limit.
+func (t *Table) Ceiling() int64 { return 2 * min(t.maxBytes, math.MaxInt64/2) }
+
+// bound returns the memory bound for the operation that holds the lock of p.
+func (t *Table) bound(p *partition) int64 {
+	switch p.overflow {
+	case upToCeiling:
+		return t.Ceiling()
+	case unbounded, overdraft:
+		return math.MaxInt64
+	}
+	return t.maxBytes
+}
+
+// growth returns by how much a slab or a log grows. An overdraft takes small steps, because it adds
+// few keys to a table that is full.
+func (o overflow) growth(size int) int {
+	if o == overdraft {
+		return size / 16
+	}
+	return size / 2
+}
+
+// lockWith locks p for an operation that may exceed the memory bound. Release it with unlock.
+func (p *partition) lockWith(o overflow) {
+	p.mu.Lock()
+	p.overflow = o
+}
+
+func (p *partition) unlock() {
+	p.overflow = withinBound
+	p.mu.Unlock()
+}
+
+// Load is like Import, but exceeds the bounds on memory and on distinct limits rather than lose
+// state. Durable groups, overrides and open reservations are always stored, and other groups up to
+// the Ceiling. While the table is above its bound, it does not grow for new keys.
+func (t *Table) Load(part int, blob []byte, now bucket.Instant) error {
+	return t.readBlob(part, blob, importer{now: now, most: unbounded})
+}
 
 // A table that is full still admits protected keys: those that have an entry, and those passed to
 // Protect. Slabs and logs grow for them by spare capacity, which other keys cannot use. Otherwise a
@@ -134,4 +191,46 @@ func (t *Table) IsFull(now bucket.Instant) bool {
 		p.mu.Unlock()
 	}
 	return full
+}
+
+// A fallback may admit usage of keys for which the table has no room. The operations below
+// store it beyond the memory bound. Their callers bound how much that is.
+
+// HasRoomFor reports whether Debit would find memory for all keys without growing the table.
+// It changes nothing.
+func (t *Table) HasRoomFor(part int, keys map[bucket.ID]*Group) bool {
+	p := &t.parts[part]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var missing [MaxStates + 1]int // by number of limits
+	logs := 0
+	for id, g := range keys {
+		if _, slot := p.locate(id, g); slot != nil {
+			continue
+		}
+		states := len(g.limits)
+		missing[states]++
+		logs += g.logs
+		if s := p.slab(states); s == nil || !s.hasRoomFor(missing[states]) {
+			return false
+		}
+	}
+	return logs == 0 || p.log != nil && p.log.free() >= logs
+}
+
+// DebitAdmitted is like Debit, but exceeds the memory bound if necessary.
+func (t *Table) DebitAdmitted(part int, id bucket.ID, g *Group, now bucket.Instant, tokens int64, perLimit ...int64) error {
+	return t.debitWith(overdraft, part, id, g, now, tokens, perLimit)
+}
+
+// BookAdmitted is like Book, but exceeds the memory bounds for keys and reservations if necessary.
+func (t *Table) BookAdmitted(
+	part int, id bucket.ID, g *Group, now bucket.Instant, r *booking.Request, cost int64, perLimit ...int64,
+) (Booked, error) {
+	return t.bookWith(overdraft, part, id, g, now, Asker{}, r, cost, perLimit)
+}
+
+// InternAdmitted is like InternFor, but exceeds the bound on distinct limits if necessary.
+func (ls *Limits) InternAdmitted(limits []bucket.Limit, version, entry uint64) (*Group, error) {
+	return ls.internAs(limits, version, entry, origin{})
 }

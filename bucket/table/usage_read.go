@@ -1,11 +1,86 @@
 package table
 
 import (
+	"cmp"
 	"math"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
 )
+
+// StoredLimits returns the limits that a key was last checked against, or nil if it has no bucket. The
+// caller must release them. The error is ErrClosed.
+func (t *Table) StoredLimits(part int, id bucket.ID, now bucket.Instant) (g *Group, err error) {
+	p := &t.parts[part]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := t.enter(p, now); err != nil {
+		return nil, err
+	}
+	p.eachSlotOf(id, func(slot []uint64) { g = t.groupOf(slot) })
+	if g != nil {
+		g = cmp.Or(g.target, g)
+		g.Pin()
+	}
+	return g, nil
+}
+
+// Read returns the usage of each limit of g, whatever the key's override. Unlike Look, it applies no
+// change of limits. The error is ErrClosed.
+func (t *Table) Read(part int, id bucket.ID, g *Group, now bucket.Instant) ([]bucket.Reading, error) {
+	p := &t.parts[part]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := t.enter(p, now); err != nil {
+		return nil, err
+	}
+	var (
+		buf    [MaxStates]bucket.State
+		s      bucket.Group
+		others *bucket.Inactive
+		leased int64
+	)
+	if _, slot := p.locate(id, g); slot == nil {
+		s = t.initialStates(p, g, &buf, now)
+		defer s.Drop()
+	} else {
+		t.refill(p, slot, t.groupOf(slot), now)
+		s = t.loadGroup(p, slot, t.groupOf(slot), &buf)
+		leased = p.leased(slot)
+		if in := p.inactiveOf(slot); in != nil {
+			others = &in.Inactive
+		}
+	}
+	all := make([]bucket.Reading, len(g.limits))
+	for i, l := range g.limits {
+		all[i] = s.Read(others, l, now)
+		all[i].Leased = min(leased, all[i].Used)
+	}
+	return all, nil
+}
+
+// SuspendLeases recalls the leases of a key and grants none for a while, so that its usage becomes exact.
+func (t *Table) SuspendLeases(part int, id bucket.ID, now bucket.Instant) {
+	p := &t.parts[part]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if t.enter(p, now) != nil {
+		return
+	}
+	p.eachSlotOf(id, func(slot []uint64) {
+		t.refill(p, slot, t.groupOf(slot), now)
+		if !isHot(slot[metaWord]) {
+			return
+		}
+		var buf [MaxStates]bucket.State
+		h := t.loadHot(p, slot, t.groupOf(slot), &buf)
+		notify := h.lender.Suspend(&h.Group, now)
+		p.storeHot(slot, &h)
+		if notify && t.lending.Recall != nil {
+			t.lending.Recall(id, h.lender.Holders())
+		}
+	})
+}
 
 // A Quota is the state of one calendar window of a key, or of its credits, which have no period.
 type Quota struct {
@@ -117,4 +192,37 @@ func (t *Table) stillCounts(p *partition, b *reservation, l *bucket.Limit, now b
 	}
 	wall := t.wall.Load()
 	return l.Algorithm != bucket.CalendarWindow || int64(b.taken)+wall >= l.WindowAt(int64(now)+wall).Start
+}
+
+// IsExhausted reports whether a key denies a cost for usage that is final: it has no reservation that is
+// within its life, and so might still be cancelled. The key's current limits apply, whichever they are.
+// It takes time in proportion to the open reservations of the partition.
+func (t *Table) IsExhausted(part int, id bucket.ID, now bucket.Instant, cost int64, perLimit ...int64) bool {
+	p := &t.parts[part]
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if t.enter(p, now) != nil {
+		return false
+	}
+	if bs := p.bookings(); bs != nil {
+		for _, b := range bs.open {
+			if b.id == id && !b.isCheck && b.expires > now {
+				return false
+			}
+		}
+	}
+	var g *Group
+	p.eachSlab(func(s *slab) {
+		if slot := s.find(id); slot != nil {
+			g = t.groupOf(slot)
+		}
+	})
+	if g == nil {
+		return false
+	}
+	if len(perLimit) != 0 && len(perLimit) != len(g.limits) { // the limits have just changed
+		cost, perLimit = 1, nil
+	}
+	d, _ := t.look(p, id, g, now, cost, perLimit)
+	return !d.Allowed
 }

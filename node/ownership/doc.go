@@ -24,4 +24,17 @@
 // function), or store and copy the state of keys (bucket/table and node/internal/partition do).
 //
 // A Machine is not safe for concurrent use.
+//
+// # Files
+//
+//	machine*    the state and the step function; acts, queries and reports for the node
+//	member*     the list, and how nodes found, join, leave and change it; incarnations
+//	lease*      claims, heartbeats and votes; extended leases, and the pace
+//	placement*  where partitions and their copies belong, and transfers
+//	takeover*   suspicion, the confirmation of a loss, and takeovers
+//	recovery*   resuming after all members have stopped, or without a quorum
+//	guest*      stepping down, and the routes of guests
+//	message*    messages and their encoding
+//
+// Among the tests, harness* simulates hosts and faults, and scenario* plays them.
 package ownership

@@ -23,11 +23,11 @@ var jsonDocuments = map[string]string{
 	"background-call": "cmd/internal/llmproxy.backgroundCall",
 	"host-facts":      "cmd/internal/doctor.Host",
 	"merge-fork":      "node/internal/partition/merge.fork",
-	"ticket":          "node/internal/engine/record.Ticket",
+	"ticket":          "node/internal/engine/observe/record.Ticket",
 	"tunnel-reply":    "transport.Hello",
 	"tunnel-request":  "node/internal/cluster/tunnel.request",
 	"usage-journal":   "node/meter.record",
-	"watched-key":     "node/internal/engine/thresholds.key",
+	"watched-key":     "node/internal/engine/observe/thresholds.key",
 }
 
 // retired lists, by release, the lines that this version no longer has, and why no node misses them.

@@ -2,6 +2,7 @@ package api
 
 import (
 	"hash/maphash"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -10,6 +11,102 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
+
+// outageLogInterval is the minimum time between two reports of an outage, for nodes that flap.
+const outageLogInterval = time.Minute
+
+// outageLog logs when the Fallback starts to decide, and when nodes answer again.
+type outageLog struct {
+	log       *slog.Logger
+	endpoints []string
+	fallback  Fallback
+
+	reported atomic.Bool // the start of an outage has been logged, but not its end
+
+	mu         sync.Mutex
+	reportedAt time.Time
+	checks     uint64 // decided by the Fallback since the last logged recovery
+}
+
+// recordFallback records a check that no node decided.
+func (o *outageLog) recordFallback() {
+	if o.fallback == FallbackError { // the caller gets an error
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.checks++
+	if o.reported.Load() || !o.reportedAt.IsZero() && time.Since(o.reportedAt) < outageLogInterval {
+		return
+	}
+	o.reported.Store(true)
+	o.reportedAt = time.Now()
+	effect := "the client fails open: requests are admitted without a limit, except where FailClosed is set"
+	if o.fallback == FallbackDeny {
+		effect = "the client fails closed: requests are denied"
+	}
+	o.log.Warn("no rate limiter node answers, so "+effect+"; check that the nodes run and can be reached",
+		"endpoints", o.endpoints)
+}
+
+// recordSuccess records that a node decided a check.
+func (o *outageLog) recordSuccess() {
+	if !o.reported.Load() {
+		return
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.reported.Swap(false) {
+		o.log.Info("rate limiter nodes answer again",
+			"after", time.Since(o.reportedAt).Round(time.Millisecond), "decided_by_fallback", o.checks)
+		o.checks = 0
+	}
+}
+
+const (
+	// A node is known to be silent after silentAfter consecutive timeouts, and minSilence without an answer.
+	// An overloaded node needs about that long to report that it is busy.
+	silentAfter = 2
+	minSilence  = 3 * time.Second
+	// A probe is followed by a pause of probePause times its timeout, within these bounds. So even a single
+	// worker spends little of its time on probes.
+	probePause    = 12
+	minProbePause = 250 * time.Millisecond
+	maxProbePause = 3500 * time.Millisecond
+)
+
+// skipsWait reports whether a call that starts now fails open at once, because all nodes are known to be
+// silent. Otherwise the call may be the probe that finds out whether one is back.
+func (c *Client) skipsWait() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.skipsWaitLocked(time.Now())
+}
+
+func (c *Client) skipsWaitLocked(now time.Time) bool {
+	if c.cfg.Fallback != FallbackAllow || c.closed || len(c.endpoints) == 0 {
+		return false
+	}
+	canProbe := false
+	for _, e := range c.endpoints {
+		switch {
+		case e.ready && (e.timeouts < silentAfter || now.Sub(e.answeredAt) < minSilence):
+			return false
+		case e.ready:
+			canProbe = canProbe || e.batchesInFlight == 0
+		case c.timeout.maxSlack == 0: // an explicit Deadline may be meant to outlast a restart
+			return false
+		case !e.isDown(now, c.slack(now)):
+			return false
+		}
+	}
+	if canProbe && !now.Before(c.nextProbeAt) {
+		wait := min(c.deadlineLocked(now).length, time.Second)
+		c.nextProbeAt = now.Add(wait + min(max(minProbePause, probePause*wait), maxProbePause))
+		return false
+	}
+	return true
+}
 
 const (
 	// maxDenialAge bounds how long a denial is repeated, because its limit may have been raised.

@@ -5,11 +5,108 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/api/drosselv1"
 )
+
+// Sending a check straight to the owner of its key saves a hop. A hot key, however, is better
+// spread over all nodes, which then decide it with leases. A key may be hot because of other
+// clients, so a few checks are sent to an arbitrary node as probes.
+
+// The last probeCount of every probeInterval checks are probes. They are consecutive, so that few
+// batches are delayed by a hop.
+const probeCount, probeInterval = 32, 4096
+
+// route sets the preferred endpoint of pc, which is the client's nth check, and returns its key
+// hint.
+func (c *Client) route(pc *pendingCheck, n uint64, now time.Time) keyHint {
+	s := c.hints.count(pc.hash, now)
+	if !s.isHot() && n%probeInterval < probeInterval-probeCount {
+		pc.owner = s.owner
+	}
+	if pc.entry != nil { // stick to one node, or each would lease a share of the key for this client
+		if number, ok := pc.entry.endpoint(); ok {
+			pc.owner = number
+		}
+	}
+	return s
+}
+
+// waitsForOwnerLocked reports whether pc should stay queued for its owner instead of going to e. It
+// does if the owner is healthy, unless the owner's window is full and its calls are slow.
+func (c *Client) waitsForOwnerLocked(pc *pendingCheck, e *endpoint, now time.Time) bool {
+	if pc.owner == 0 || pc.owner == e.number || len(pc.tried) > 0 {
+		return false
+	}
+	owner := c.byNumber[pc.owner]
+	if owner == nil || !owner.isHealthy() {
+		return false
+	}
+	if owner.isBusy(now) { // a forwarded check would cost both nodes
+		return true
+	}
+	maxWait := min(c.cfg.Deadline/4, pc.deadline.due.Sub(now)/2)
+	if owner.batchesInFlight >= maxBatchesInFlight && now.Sub(owner.lastSentAt) >= maxWait {
+		return false
+	}
+	if owner.batchesInFlight >= maxBatchesInFlight && !c.reroutePending {
+		c.reroutePending = true
+		time.AfterFunc(maxWait, c.reroute)
+	}
+	return true
+}
+
+// reroute sends queued checks to other nodes if their owner has stopped answering.
+func (c *Client) reroute() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.reroutePending = false
+	c.sendLocked()
+}
+
+func (e *endpoint) isHealthy() bool { return e.ready && e.backoff == 0 && !e.removed }
+
+// assignNumberLocked gives a new endpoint the lowest free number.
+func (c *Client) assignNumberLocked(e *endpoint) {
+	for e.number = 1; e.number != 0; e.number++ {
+		if other := c.byNumber[e.number]; other == nil || other.removed {
+			c.byNumber[e.number] = e
+			return
+		}
+	}
+}
+
+// endpointNumberLocked returns the number of the endpoint whose last response came from the named
+// node, or 0.
+func (c *Client) endpointNumberLocked(node string) uint16 {
+	for _, e := range c.endpoints {
+		if e.node == node && node != "" {
+			return e.number
+		}
+	}
+	return 0
+}
+
+// learnOwnersLocked updates the owner hints from the response to a batch.
+func (c *Client) learnOwnersLocked(e *endpoint, batch []*pendingCheck, out *drosselv1.CheckBatchResponse) {
+	e.node = out.GetNode()
+	for i, pc := range batch {
+		switch d := out.GetResults()[i].GetDecision(); {
+		case d == nil && e.isBusy(time.Now()): // a refusal says nothing about the owner
+		case policy.DecidedBy(d.GetDecidedBy()) != policy.Owner || d.GetDegraded():
+			c.hints.setOwner(pc.hash, 0)
+		case d.GetNode() != e.node: // the check was forwarded
+			c.hints.setOwner(pc.hash, c.endpointNumberLocked(d.GetNode()))
+		}
+	}
+}
 
 // A call that fails or cannot be sent is retried with exponential backoff, from minRetryDelay to
 // maxRetryDelay.
@@ -218,3 +315,50 @@ func (c *Client) endAttempt(e *endpoint, err error, timedOut bool) {
 	}
 	c.endCallAndUnlock(e, err, backingOff)
 }
+
+// When a node begins to stop, gRPC fails calls a moment before the client learns of it. Such a call has
+// the same status as one whose response was lost, but it is safe to send to another node.
+
+type sentKey struct{}
+
+// trackSending returns the context for one call, and what is known of it afterwards.
+func trackSending(ctx context.Context) (context.Context, *trackedCall) {
+	call := new(trackedCall)
+	return context.WithValue(ctx, sentKey{}, call), call
+}
+
+type trackedCall struct {
+	sent     atomic.Bool // a node may have applied it
+	answered atomic.Bool // its status has come from the other side, and not from a broken connection
+}
+
+// mayRepeat reports whether a check of a call that has failed with err may go to another node.
+func (c *trackedCall) mayRepeat(check *drosselv1.CheckRequest, err error) bool {
+	if !c.sent.Load() || len(check.GetRequestId()) > 0 {
+		return true
+	}
+	// A proxy has reached no node. If its node has crashed instead, the check may count twice.
+	return c.answered.Load() && status.Code(err) == codes.Unavailable && !check.GetRefund()
+}
+
+// sendTracker is the stats.Handler behind trackSending.
+type sendTracker struct{}
+
+func (sendTracker) HandleRPC(ctx context.Context, event stats.RPCStats) {
+	call, ok := ctx.Value(sentKey{}).(*trackedCall)
+	if !ok {
+		return
+	}
+	switch event.(type) {
+	case *stats.Begin: // with retries disabled, gRPC begins again only if the server did not process the call
+		call.sent.Store(false)
+	case *stats.OutHeader:
+		call.sent.Store(true)
+	case *stats.InTrailer:
+		call.answered.Store(true)
+	}
+}
+
+func (sendTracker) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context   { return ctx }
+func (sendTracker) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
+func (sendTracker) HandleConn(context.Context, stats.ConnStats)                       {}

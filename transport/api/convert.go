@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"regexp"
 	"time"
 	"unicode/utf8"
 
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/api/drosselv1"
 	"github.com/drossel-dev/drossel/transport/door"
@@ -279,3 +281,154 @@ func setDuration(in *durationpb.Duration, d time.Duration) *durationpb.Duration 
 	in.Seconds, in.Nanos = int64(d/time.Second), int32(d%time.Second)
 	return in
 }
+
+// Algorithms and windows are part of a rate's text. An older node rejects that, but would ignore a new field.
+
+// rejectsWindows matches the error of a node that has read several windows as one.
+var rejectsWindows = regexp.MustCompile(`limit\.rate: rate "[^"]*;`)
+
+var errNoWindows = fmt.Errorf("%w: %w: a rate with several windows needs Drossel 0.7: upgrade all daemons first",
+	policy.ErrInvalid, policy.ErrMismatch)
+
+// limitToProto converts the inline limit of req.
+func limitToProto(req *policy.Request) (*drosselv1.Limit, error) {
+	rate, err := windowText(req.Limit)
+	if err != nil {
+		return nil, err
+	}
+	for _, l := range req.Longer {
+		if l.Burst != l.Count || l.Per <= req.Limit.Per {
+			return nil, fmt.Errorf("%w: Longer cannot be sent: use policy.ParseWindows", policy.ErrInvalid)
+		}
+		text, err := windowText(&l)
+		if err != nil {
+			return nil, err
+		}
+		rate += "; " + text
+	}
+	return &drosselv1.Limit{Rate: rate, Burst: proto.Int64(req.Limit.Burst)}, nil
+}
+
+func windowText(l *bucket.Limit) (string, error) {
+	switch {
+	case l.Algorithm == bucket.TokenBucket:
+		return policy.FormatRate(*l), nil
+	case l.Algorithm == bucket.SlidingWindow:
+		return policy.FormatRate(*l) + " sliding", nil
+	case l.Algorithm == bucket.Pacer && l.MaxWait == policy.AnyWait:
+		return policy.FormatRate(*l) + " paced", nil
+	}
+	return "", fmt.Errorf("%w: a %v in Limit cannot be sent: define it in a policy", policy.ErrInvalid, l.Algorithm)
+}
+
+// limitFromProto validates an inline limit, and sets it in req.
+func limitFromProto(in *drosselv1.Limit, req *policy.Request) error {
+	limit, longer, err := policy.ParseWindows(in.GetRate())
+	if err != nil {
+		return fmt.Errorf("%w: limit.rate: %w", policy.ErrInvalid, err)
+	}
+	if in.Burst != nil {
+		limit.Burst = in.GetBurst()
+	}
+	if err := limit.Validate(); err != nil {
+		return fmt.Errorf("%w: limit.burst: %w", policy.ErrInvalid, err)
+	}
+	req.Limit = &limit
+	req.Longer = longer
+	return nil
+}
+
+func windowsFromProto(in []*drosselv1.Decision) (*[]policy.Decision, error) {
+	if len(in) == 0 {
+		return nil, nil
+	}
+	each := make([]policy.Decision, len(in))
+	for i := range in {
+		var err error
+		if each[i], err = decisionFromProto(in[i]); err != nil {
+			return nil, err
+		}
+	}
+	return &each, nil
+}
+
+// reserveRequestToProto converts r to its message. The error wraps policy.ErrInvalid.
+func reserveRequestToProto(r *policy.ReserveRequest) (*drosselv1.ReserveRequest, error) {
+	in, err := requestToProto(&r.Request)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := sizeInBatch(in); err != nil {
+		return nil, err
+	}
+	out := &drosselv1.ReserveRequest{
+		Request: in, Begin: r.Begin, DeferWaits: r.MaxWait > 0, Known: r.Known, ReportLimits: r.ReportLimits,
+		Cacheable: r.Cacheable, Attempt: r.Attempt,
+	}
+	if r.Life != 0 {
+		out.Life = durationpb.New(r.Life)
+	}
+	return out, nil
+}
+
+// reservationFromProto converts and validates a node's response. Any error wraps errUndecided, so
+// the Fallback applies.
+func reservationFromProto(in *drosselv1.Reservation) (policy.Reservation, error) {
+	if in.GetDecision() == nil {
+		return policy.Reservation{}, fmt.Errorf("%w: %w: no decision", errUndecided, errMalformed)
+	}
+	d, err := decisionFromProto(in.GetDecision())
+	if err != nil {
+		return policy.Reservation{}, err
+	}
+	var life time.Duration
+	if l := in.GetLife(); l != nil {
+		if life = l.AsDuration(); l.CheckValid() != nil || life < 0 {
+			return policy.Reservation{}, fmt.Errorf("%w: %w: invalid life %v", errUndecided, errMalformed, l)
+		}
+	}
+	for unit, n := range in.GetCosts() {
+		if n < 0 {
+			return policy.Reservation{}, fmt.Errorf("%w: %w: negative cost: %d %s", errUndecided, errMalformed, n, unit)
+		}
+	}
+	r := policy.Reservation{Decision: d, ID: in.GetId(), Costs: in.GetCosts(), Life: life, HoldsSlot: in.GetHoldsSlot()}
+	r.CachedPercent = uint8(min(in.GetCachedPercent(), 100))
+	for _, limit := range in.GetLimits() {
+		if d, err = decisionFromProto(limit); err != nil {
+			return policy.Reservation{}, err
+		}
+		r.Limits = append(r.Limits, d)
+	}
+	return r, nil
+}
+
+// resolveSender rewrites req so that its attributes name its sender, because the API has no fields
+// for User and Authenticated. It does not modify the caller's map.
+//
+// Any caller may send these attributes, so this gains no trust. Authenticated is never sent: it
+// would let every holder of an access token bypass the verification of API keys.
+func (c *Client) resolveSender(req *policy.Request) {
+	// An embedded node verifies no API key for these requests, but a remote node does.
+	skipsVerification := req.Authenticated || (req.User != nil && req.Attributes == nil)
+	if skipsVerification && c.warnedOfSender.CompareAndSwap(false, true) {
+		c.warnings.Warn("nodes do not trust Request.Authenticated or Request.User from a client: if the policies "+
+			"have api_keys, only the API key sets the user, tenant and tier; send the key as an attribute, "+
+			"or name the policy in the request and in api_keys.except", "policy", req.Policy)
+	}
+	if req.User == nil {
+		return
+	}
+	attributes := make(map[string]string, len(req.Attributes)+len(senderAttributes))
+	maps.Copy(attributes, req.Attributes)
+	for _, name := range senderAttributes {
+		if value := req.Attribute(name); value != attributes[name] {
+			attributes[name] = value
+		}
+	}
+	req.Attributes = attributes
+	req.User = nil
+}
+
+// senderAttributes are the attributes that Request.User overrides.
+var senderAttributes = [...]string{"user", "tenant", policy.TierAttribute}

@@ -8,9 +8,16 @@
 //
 // The client balances checks over the configured nodes and batches them into as few calls as
 // possible. With ClientConfig.Leases it decides hot checks locally, with tokens leased from their
-// owners: hints.go detects hot checks, leaseentry.go decides them, and leasecache.go manages the
-// leases.
+// owners.
 //
 // The package does not interpret policies. It leaves listening and TLS termination to the code that
 // creates the grpc.Server.
+//
+// # Files
+//
+//	client*        the Client: batches, endpoints, retries, deadlines, overload and outages
+//	client_lease*  its leases: which checks are hot, deciding them, and renewals
+//	server*        the services that a node registers
+//	admin          resets and pauses, in both the server and the client
+//	convert*       between messages and the types of package policy
 package api

@@ -16,4 +16,11 @@
 // The package has no tokenizer. It estimates the prompt from the request and reserves that in full,
 // and it bills an estimate if a response reports no usage. It does not see WebSocket sessions, or
 // batches whose results are fetched later: see Classify.
+//
+// # Files
+//
+//	gateway, transport, options  the entry points
+//	request*                     which endpoint a call uses, its body, and the estimate of its prompt
+//	call*                        a call from its reservation to its settlement, or its rejection
+//	response*                    decoding a response, and finding its usage
 package llm

@@ -7,8 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"mime"
+	"mime/multipart"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/tidwall/gjson"
@@ -285,4 +288,115 @@ func (pr *parsedRequest) withUsage() []byte {
 // splice returns a copy of text in which text[begin:end] is replaced.
 func splice(text []byte, begin, end int, with string) []byte {
 	return slices.Concat(text[:begin], []byte(with), text[end:])
+}
+
+const (
+	// firstRead is how far Content-Length is trusted before any data arrives.
+	firstRead = 256 << 10
+	// tinyBody is the size up to which net/http can send a body in one write with its headers.
+	tinyBody = 16 << 10
+)
+
+// readSized reads a body into a buffer that ends up no larger than its stated length, which may be -1.
+func readSized(r io.Reader, length int64) ([]byte, error) {
+	var body []byte
+	for {
+		have := int64(len(body))
+		if have > length {
+			return io.ReadAll(io.MultiReader(bytes.NewReader(body), r))
+		}
+		if len(body) == cap(body) {
+			body = append(make([]byte, 0, min(max(8*have, firstRead), length)+1), body...) // 1 more to see the end
+		}
+		n, err := r.Read(body[len(body):cap(body)])
+		body = body[:len(body)+n]
+		if err == io.EOF {
+			return body, nil
+		}
+		if err != nil {
+			return body, err
+		}
+	}
+}
+
+var errBodyReleased = errors.New("llm: the request cannot be sent again after its response has started")
+
+// setBody gives r a body that can be replayed until the response starts.
+func (c *call) setBody(r *http.Request, text []byte) {
+	c.mu.Lock()
+	c.sentBody = text
+	c.mu.Unlock()
+	r.GetBody = c.getBody
+	r.Body, _ = r.GetBody() // there is no response yet
+	r.ContentLength = int64(len(text))
+	r.TransferEncoding = nil
+	if r.Header.Get("Content-Length") != "" {
+		r.Header.Set("Content-Length", strconv.Itoa(len(text)))
+	}
+}
+
+func (c *call) getBody() (io.ReadCloser, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.status != 0:
+		return nil, errBodyReleased
+	case len(c.sentBody) <= tinyBody:
+		return io.NopCloser(bytes.NewReader(c.sentBody)), nil
+	}
+	// A request stays reachable until its response ends. MultiReader drops the bytes once they are read.
+	return io.NopCloser(io.MultiReader(bytes.NewReader(c.sentBody))), nil
+}
+
+// releaseBodyLocked frees the request's body, since the response may take long.
+func (c *call) releaseBodyLocked() {
+	c.sentBody = nil
+	c.parsed.body = nil
+	c.parsed.encoded = nil
+}
+
+// formBoundary returns the boundary of a multipart form, or "" if the body is not one. Some servers
+// parse JSON regardless of Content-Type, so the body must actually start with the boundary.
+func formBoundary(contentType string, body []byte) string {
+	start := bytes.TrimLeft(body, "\r\n")
+	if !bytes.HasPrefix(start, []byte("--")) {
+		return ""
+	}
+	kind, params, err := mime.ParseMediaType(contentType)
+	if err != nil || kind != "multipart/form-data" || !bytes.HasPrefix(start[2:], []byte(params["boundary"])) {
+		return ""
+	}
+	return params["boundary"]
+}
+
+// readForm reads the model and the prompt from a multipart form. It returns an error message for
+// the client, or "".
+func (pr *parsedRequest) readForm(boundary string) (problem string) {
+	const malformed = "The body of the request is not a valid multipart form."
+	form := multipart.NewReader(bytes.NewReader(pr.body), boundary)
+	for {
+		part, err := form.NextPart()
+		if err == io.EOF {
+			return ""
+		} else if err != nil {
+			return malformed
+		}
+		switch name := part.FormName(); {
+		case strings.EqualFold(name, "model"):
+			model, err := io.ReadAll(io.LimitReader(part, maxModelName+1))
+			if err != nil || strings.EqualFold(part.Header.Get("Content-Transfer-Encoding"), "base64") {
+				return malformed
+			}
+			pr.setModel(string(model))
+		case name == "prompt":
+			n, _ := io.Copy(io.Discard, part) // NextPart reports the error
+			pr.prompt.text += n
+		case name == "file" && pr.transcribes():
+			pr.prompt.media += mediaTokens[audio]
+		case strings.HasPrefix(name, "image"), name == "mask":
+			pr.prompt.media += mediaTokens[image]
+		case part.FileName() != "":
+			pr.prompt.media += mediaTokens[cmp.Or(mediumOf([]byte(part.Header.Get("Content-Type"))), file)]
+		}
+	}
 }

@@ -7,6 +7,111 @@ import (
 	"hash/crc32"
 )
 
+// An sseParser parses server-sent events, as defined by the WHATWG HTML standard: a line ends in
+// LF, CR LF or CR, and an empty line ends an event. Data is scanned as it arrives, so the last
+// event counts even without its empty line.
+type sseParser struct {
+	resp *responseState
+	json scanner
+
+	state sseState
+	name  [8]byte // the start of the line's field name, and then of an event type
+	n     int
+	wasCR bool // the last byte was CR, so a following LF is part of the same line ending
+}
+
+// sseState is the position within a line.
+type sseState uint8
+
+const (
+	atLineStart sseState = iota
+	inFieldName
+	inData
+	inEventType
+	inIgnored // comments, and fields such as id and retry
+)
+
+func (e *sseParser) write(p []byte) {
+	for len(p) > 0 {
+		if e.wasCR && p[0] == '\n' {
+			p = p[1:]
+		}
+		e.wasCR = false
+		end := lineEnd(p)
+		if end < 0 {
+			e.read(p)
+			return
+		}
+		e.read(p[:end])
+		e.endLine()
+		e.wasCR = p[end] == '\r'
+		p = p[end+1:]
+	}
+}
+
+// lineEnd returns the index of the first CR or LF, or -1. It is several times faster than bytes.IndexAny.
+func lineEnd(p []byte) int {
+	lf := bytes.IndexByte(p, '\n')
+	if lf >= 0 {
+		p = p[:lf]
+	}
+	if cr := bytes.IndexByte(p, '\r'); cr >= 0 {
+		return cr
+	}
+	return lf
+}
+
+// read consumes a fragment of a line.
+func (e *sseParser) read(p []byte) {
+	if len(p) == 0 {
+		return
+	}
+	if e.state == atLineStart {
+		e.state, e.n = inFieldName, 0
+	}
+	if e.state == inFieldName {
+		colon := bytes.IndexByte(p, ':')
+		if colon < 0 {
+			e.n += copy(e.name[e.n:], p)
+			return
+		}
+		e.n += copy(e.name[e.n:], p[:colon])
+		e.state, p = sseStateFor(string(e.name[:e.n])), p[colon+1:]
+		e.n = 0
+	}
+	switch e.state {
+	case inData:
+		e.json.write(p) // the scanner ignores the space after the colon
+	case inEventType:
+		e.n += copy(e.name[e.n:], bytes.TrimLeft(p, " "))
+	}
+}
+
+func sseStateFor(field string) sseState {
+	switch field {
+	case "data":
+		return inData
+	case "event":
+		return inEventType
+	}
+	return inIgnored
+}
+
+var newline = []byte{'\n'}
+
+func (e *sseParser) endLine() {
+	switch e.state {
+	case atLineStart: // an empty line
+		e.json.reset() // the JSON may have been truncated
+		e.resp.endEvent()
+	case inData:
+		e.json.write(newline)
+	case inEventType:
+		e.resp.failed = e.resp.failed || string(e.name[:e.n]) == "error"
+	}
+	e.state = atLineStart
+}
+
 // A frameParser parses Bedrock's binary stream, application/vnd.amazon.eventstream. A frame
 // consists of a prelude (total length, header length and their checksum), headers, a JSON payload
 // and a checksum. With converse the payload is the event. With invoke it is the model's native
@@ -127,5 +232,23 @@ func (b *base64Reader) write(p []byte) {
 		b.n = 0
 		n, _ := base64.StdEncoding.Decode(decoded[:], b.quantum[:]) // invalid input yields no bytes
 		b.json.write(decoded[:n])
+	}
+}
+
+// A padding tells whether a response has more than the white space and the comments of server-sent events
+// with which providers keep a connection alive. The zero value describes an empty response.
+type padding struct{ inComment, hasEnded bool }
+
+func (p *padding) feed(chunk []byte) {
+	for i := 0; i < len(chunk) && !p.hasEnded; i++ {
+		switch chunk[i] {
+		case '\r', '\n':
+			p.inComment = false
+		case ':':
+			p.inComment = true
+		case ' ', '\t':
+		default:
+			p.hasEnded = !p.inComment
+		}
 	}
 }

@@ -1,12 +1,15 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"strconv"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/transport/door"
 )
 
 // forgetMemberBody is the body of /v1/members/forget.
@@ -82,4 +85,68 @@ func (s *server) forgetKey(forget func(ctx context.Context, k KeyToForget) (any,
 		s.reply(w, r, out, err)
 	}
 	return jsonHandler(s, maxLimitsBytes, forgetKeyFields, serve)
+}
+
+// resetBody is the body of /v1/reset. It names the key as a check does.
+type resetBody struct {
+	check  checkBody
+	name   *string
+	inline *bool
+}
+
+var resetFields = func() fields[resetBody] {
+	all := fields[resetBody]{
+		"name":   func(p parser, at string, b *resetBody) (err error) { b.name, err = p.text(at); return },
+		"inline": func(p parser, at string, b *resetBody) (err error) { b.inline, err = p.boolean(at); return },
+	}
+	for _, name := range []string{"policy", "key", "key_base64", "parts", "attributes"} {
+		all[name] = func(p parser, at string, b *resetBody) error { return checkFields[name](p, at, &b.check) }
+	}
+	return all
+}()
+
+// reset serves POST /v1/reset.
+func (s *server) reset(resetter door.Resetter) http.HandlerFunc {
+	return jsonHandler(s, maxCheckBytes, resetFields, func(w http.ResponseWriter, r *http.Request, in *resetBody) {
+		req, err := in.check.request()
+		if err != nil {
+			s.fail(w, r, fmt.Errorf("%w: %w", policy.ErrInvalid, err))
+			return
+		}
+		out, err := resetter.Reset(r.Context(), policy.ResetRequest{
+			Policy: req.Policy, Parts: req.Parts, Attributes: req.Attributes,
+			Name: value(in.name), Inline: value(in.inline),
+		})
+		s.reply(w, r, out, err)
+	})
+}
+
+// pauseBody is the body of /v1/pause. It names the key as a check does.
+type pauseBody struct {
+	check    checkBody
+	duration *string
+}
+
+var pauseFields = func() fields[pauseBody] {
+	all := fields[pauseBody]{
+		"duration": func(p parser, at string, b *pauseBody) (err error) { b.duration, err = p.text(at); return },
+	}
+	for _, name := range []string{"policy", "key", "key_base64", "parts", "attributes", "limit"} {
+		all[name] = func(p parser, at string, b *pauseBody) error { return checkFields[name](p, at, &b.check) }
+	}
+	return all
+}()
+
+// pause serves POST /v1/pause.
+func (s *server) pause(pauser door.Pauser) http.HandlerFunc {
+	return jsonHandler(s, maxCheckBytes, pauseFields, func(w http.ResponseWriter, r *http.Request, in *pauseBody) {
+		req, keyErr := in.check.request()
+		d, durationErr := parseDuration("duration", in.duration)
+		if err := cmp.Or(keyErr, durationErr); err != nil {
+			s.fail(w, r, fmt.Errorf("%w: %w", policy.ErrInvalid, err))
+			return
+		}
+		left, err := pauser.Pause(r.Context(), req, d)
+		s.reply(w, r, map[string]string{"paused_for": strconv.FormatFloat(float64(left)/1e9, 'f', -1, 64) + "s"}, err)
+	})
 }

@@ -61,4 +61,11 @@
 // this node.
 //
 // The package does not decide requests, authenticate callers (package access does), or open ports.
+//
+// # Files
+//
+//	handler  the routes, and the HTTP server
+//	check*   the routes that decide: checks, reservations, gateways and middlewares
+//	admin*   the routes of operators
+//	json*    strict parsing, and responses
 package web

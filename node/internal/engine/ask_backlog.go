@@ -5,8 +5,8 @@ import (
 
 	"github.com/drossel-dev/drossel/node/internal/base/arrears"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
-	"github.com/drossel-dev/drossel/node/internal/engine/allowance"
-	"github.com/drossel-dev/drossel/node/internal/engine/debts"
+	"github.com/drossel-dev/drossel/node/internal/engine/fallback/debts"
+	"github.com/drossel-dev/drossel/node/internal/engine/local/allowance"
 	"github.com/drossel-dev/drossel/node/internal/engine/owner"
 	"github.com/drossel-dev/drossel/node/internal/engine/reservations"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"

@@ -2,7 +2,7 @@ package engine
 
 import (
 	"github.com/drossel-dev/drossel/node/internal/cluster/peers"
-	"github.com/drossel-dev/drossel/node/internal/engine/reversals"
+	"github.com/drossel-dev/drossel/node/internal/engine/fallback/reversals"
 	"github.com/drossel-dev/drossel/transport"
 )
 

@@ -5,8 +5,8 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/cluster/peers"
-	"github.com/drossel-dev/drossel/node/internal/engine/allowance"
-	"github.com/drossel-dev/drossel/node/internal/engine/denycache"
+	"github.com/drossel-dev/drossel/node/internal/engine/local/allowance"
+	"github.com/drossel-dev/drossel/node/internal/engine/local/denycache"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
 	"github.com/drossel-dev/drossel/transport"
 )

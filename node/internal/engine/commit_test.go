@@ -8,7 +8,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/booking"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/table"
-	"github.com/drossel-dev/drossel/node/internal/engine/leasecache"
+	"github.com/drossel-dev/drossel/node/internal/engine/local/leasecache"
 	"github.com/drossel-dev/drossel/transport"
 	"github.com/drossel-dev/drossel/transport/mem"
 )

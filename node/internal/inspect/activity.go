@@ -12,7 +12,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/base/clock"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
-	"github.com/drossel-dev/drossel/node/internal/engine/activity"
+	"github.com/drossel-dev/drossel/node/internal/engine/observe/activity"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
 	"github.com/drossel-dev/drossel/node/overview"
 	"github.com/drossel-dev/drossel/transport"

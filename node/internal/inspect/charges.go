@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/node/internal/engine/activity"
+	"github.com/drossel-dev/drossel/node/internal/engine/observe/activity"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
 	"github.com/drossel-dev/drossel/node/overview"
 )

@@ -10,7 +10,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
-	"github.com/drossel-dev/drossel/node/internal/engine/denials"
+	"github.com/drossel-dev/drossel/node/internal/engine/observe/denials"
 	"github.com/drossel-dev/drossel/node/overview"
 )
 

@@ -2,8 +2,8 @@ package inspect
 
 import (
 	"github.com/drossel-dev/drossel/node/internal/cluster"
-	"github.com/drossel-dev/drossel/node/internal/engine/record"
-	"github.com/drossel-dev/drossel/node/internal/engine/topkeys"
+	"github.com/drossel-dev/drossel/node/internal/engine/observe/record"
+	"github.com/drossel-dev/drossel/node/internal/engine/observe/topkeys"
 	"github.com/drossel-dev/drossel/node/internal/inspect/survey"
 	"github.com/drossel-dev/drossel/node/overview"
 )

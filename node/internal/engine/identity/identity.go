@@ -6,7 +6,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
-	"github.com/drossel-dev/drossel/node/internal/engine/record"
+	"github.com/drossel-dev/drossel/node/internal/engine/observe/record"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
 	"github.com/drossel-dev/drossel/node/internal/settings/apikeys"
 	"github.com/drossel-dev/drossel/transport"

@@ -7,7 +7,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/lease"
 	"github.com/drossel-dev/drossel/node/internal/cluster/peers"
-	"github.com/drossel-dev/drossel/node/internal/engine/reversals"
+	"github.com/drossel-dev/drossel/node/internal/engine/fallback/reversals"
 	"github.com/drossel-dev/drossel/transport"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/booking"
 	"github.com/drossel-dev/drossel/bucket/lease"
 	"github.com/drossel-dev/drossel/bucket/table"
-	"github.com/drossel-dev/drossel/node/internal/engine/allowance"
+	"github.com/drossel-dev/drossel/node/internal/engine/local/allowance"
 	"github.com/drossel-dev/drossel/node/internal/engine/pauses"
 	"github.com/drossel-dev/drossel/transport"
 )

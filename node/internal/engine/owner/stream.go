@@ -8,7 +8,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/table"
-	"github.com/drossel-dev/drossel/node/internal/engine/reversals"
+	"github.com/drossel-dev/drossel/node/internal/engine/fallback/reversals"
 	"github.com/drossel-dev/drossel/node/ownership"
 	"github.com/drossel-dev/drossel/transport"
 )

@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/node/internal/engine/record"
+	"github.com/drossel-dev/drossel/node/internal/engine/observe/record"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/node/internal/engine/allowance"
+	"github.com/drossel-dev/drossel/node/internal/engine/local/allowance"
 )
 
 // setShortcuts determines how other nodes than the owner may decide the plan of a policy, beside leases.

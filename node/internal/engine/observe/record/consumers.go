@@ -8,7 +8,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/node/internal/engine/denials"
+	"github.com/drossel-dev/drossel/node/internal/engine/observe/denials"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
 )
 

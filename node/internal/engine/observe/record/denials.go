@@ -10,8 +10,8 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
-	"github.com/drossel-dev/drossel/node/internal/engine/activity"
-	"github.com/drossel-dev/drossel/node/internal/engine/denials"
+	"github.com/drossel-dev/drossel/node/internal/engine/observe/activity"
+	"github.com/drossel-dev/drossel/node/internal/engine/observe/denials"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
 )
 

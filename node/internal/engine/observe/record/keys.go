@@ -10,9 +10,9 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
-	"github.com/drossel-dev/drossel/node/internal/engine/denials"
+	"github.com/drossel-dev/drossel/node/internal/engine/observe/denials"
+	"github.com/drossel-dev/drossel/node/internal/engine/observe/topkeys"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
-	"github.com/drossel-dev/drossel/node/internal/engine/topkeys"
 )
 
 // ForwardsPerSample is the number of forwarded checks that an event in Keys.Forwards stands for.

@@ -1,0 +1,140 @@
+package engine
+
+import (
+	"context"
+	"math/rand/v2"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/booking"
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/engine/reservations"
+	"github.com/drossel-dev/drossel/node/internal/engine/rules"
+)
+
+// Stage 3 finds the bucket and the cost of each key.
+
+// cacheOneIn is the sampling rate of the plan's cache: one in this many checks adds its key. That is
+// rare enough for one-off keys to cost nothing, and frequent enough to cache hot keys.
+const cacheOneIn = 256
+
+// locate fills in the bucket, the cost and the operation of a request under a plan.
+func (e *Engine) locate(ctx context.Context, k *key, pl *rules.Plan, req *policy.Request) (err error) {
+	k.Plan = pl
+	k.op = operationOf(req)
+	k.preliminary = req.CheckOnly && countsGuesses(e.Rules.Load(), pl)
+	if pl.IsFlat(req) { // nearly always
+		k.Cost = max(req.Cost, 1)
+	} else if err = k.price(req); err != nil {
+		return err
+	} else if k.isCharge() && !k.shadow && !k.passive && e.Backlogs.refuses(k) {
+		return reservations.ErrBacklog
+	}
+	if req.Refund || req.Ago != 0 {
+		if err := rules.CheckRefund(req); err != nil {
+			return err
+		}
+		k.hasAgo, k.takenAt = req.Ago != 0, e.cl.Now()-bucket.Instant(min(req.Ago, rules.MaxAgo))
+	}
+	if pl.ByAPIKey || pl.ByModel {
+		return e.legacyKeys.locate(ctx, k, req)
+	}
+	var cacheAs string
+	if pl.Keys != nil {
+		cacheAs = pl.Policy.SoleKey(req)
+		if known := pl.Keys.Find(cacheAs); known != nil {
+			k.ID, k.Partition = known.ID, known.Partition
+			return nil
+		}
+	}
+	return e.hash(ctx, k, req, cacheAs)
+}
+
+// hash computes the bucket of a key, and now and then caches it under cacheAs.
+func (e *Engine) hash(ctx context.Context, k *key, req *policy.Request, cacheAs string) (err error) {
+	pl := k.Plan
+	var buf [128]byte
+	var text []byte
+	if pl.Inline {
+		text, err = policy.AppendInlineKey(buf[:0], pl.Policy, req)
+	} else {
+		text, err = pl.Policy.AppendKey(buf[:0], req)
+	}
+	if err != nil {
+		return err
+	}
+	k.ID = e.cl.BucketID(text)
+	if pl.Inline {
+		e.legacyKeys.locateInline(ctx, k)
+	}
+	k.Partition = e.cl.PartitionOf(k.ID)
+	if cacheAs != "" && rand.Uint32()%cacheOneIn == 0 {
+		pl.Keys.Learn(cacheAs, k.ID, k.Partition)
+	}
+	return nil
+}
+
+// Locate returns the bucket and the cost of a request under a plan.
+func (e *Engine) Locate(pl *rules.Plan, req *policy.Request) (rules.Key, error) {
+	var k key
+	err := e.locate(context.Background(), &k, pl, req)
+	return k.Key, err
+}
+
+// chargeTTL is how long an owner remembers a charge, which is retried if its answer was lost.
+const chargeTTL = 10 * time.Second
+
+// lateChargeTTL is the same for a charge in the outbox, whose retries may be many seconds apart.
+const lateChargeTTL = time.Minute
+
+func newCharge() *booking.Request {
+	return new(reservations.ChargeOp(rand.Uint64(), chargeTTL))
+}
+
+// price computes the cost of a request under k.Plan.
+//
+// A policy with cost.after is asked twice for each request. Before, a look checks that its limits have
+// anything left. Afterwards the whole cost is charged, into debt if necessary, so that the next look is
+// denied. To the owner that charge is a settlement without a reservation. An admission is a look
+// that also takes the cost that is known beforehand, if there is one.
+func (k *key) price(req *policy.Request) (err error) {
+	pl := k.Plan
+	if pl.IsFlat(req) {
+		k.Cost, k.Each = max(req.Cost, 1), nil
+		return nil
+	}
+	if k.notCharged {
+		k.Cost, k.Each = 0, pl.AllCosts(0, nil)
+		return nil
+	}
+	k.Cost, k.Each, err = pl.Costs(req)
+	switch {
+	case err != nil || !pl.After || req.Refund:
+	case req.CheckOnly:
+		k.Cost, k.Each = pl.LookAfter(req, k.Cost, k.Each)
+	case req.Phase == policy.Admission && req.ID == "":
+		if k.Cost == 0 && k.hold == nil {
+			k.op = opLook
+		}
+		k.Cost, k.Each = pl.LookAfter(req, k.Cost, k.Each)
+	case k.booking == nil:
+		k.booking = newCharge()
+	}
+	return err
+}
+
+// consultCaches applies the override that this node knows for a key, and repeats a recent decision if
+// its policy is sampled. Either may decide the check.
+func (e *Engine) consultCaches(k *key, req *policy.Request, d *policy.Decision) error {
+	if err := e.applyKnownOverride(k, req, d); err != nil || k.done {
+		return err
+	}
+	if sampler := k.Plan.Sampler; sampler != nil && k.op == opTake {
+		if k.Sampled, k.done = sampler.Repeat(k.ID, e.cl.Elapsed(), k.Cost, d); k.done {
+			k.count(d.Allowed, rules.BySample)
+		} else {
+			k.Cost, k.sampler = k.Cost+k.Sampled, sampler
+		}
+	}
+	return nil
+}
