@@ -36,5 +36,5 @@ func TestChargeAfter(t *testing.T) {
 // settleStrict waits until Redis has charged everything.
 func settleStrict(t testing.TB, n *Node) {
 	t.Helper()
-	waitFor(t, "charges", func() bool { return n.engine.Central.Stats().Uncharged == 0 })
+	waitFor(t, "charges", func() bool { return n.engine.Redis.Stats().Uncharged == 0 })
 }

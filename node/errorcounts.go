@@ -14,7 +14,7 @@ func errorCounts(n *Node) []overview.ErrorCount {
 	webhook := webhookStats(n.cfg.Webhook)
 	unmetered, deniedForUsage := e.Usage.Stats()
 	all := append(requestErrors(e, &decisions), []overview.ErrorCount{
-		{Kind: "uncharged", Failed: e.Debts.Stats().Dropped + e.Central.Stats().Dropped + e.Reservations.Stats().Dropped},
+		{Kind: "uncharged", Failed: e.Debts.Stats().Dropped + e.Redis.Stats().Dropped + e.Reservations.Stats().Dropped},
 		{Kind: "lost_answers", Failed: decisions.LostAnswers},
 		{Kind: "forgotten_ids", Failed: decisions.UnrememberedIDs},
 		{Kind: "usage_lost", Failed: usage.Gaps + usage.Damaged + unmetered},

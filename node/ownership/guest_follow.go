@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
-	"github.com/drossel-dev/drossel/node/internal/base/pace"
 	"github.com/drossel-dev/drossel/node/internal/base/seat"
+	"github.com/drossel-dev/drossel/node/internal/base/slack"
 )
 
 // A guest gets no heartbeats, and copies its routes from an informant. They are only hints, because
@@ -47,7 +47,7 @@ func (m machineSeat) RoutesSince(now bucket.Instant, since seat.Cursor) (r seat.
 			r.Silent = append(r.Silent, id)
 		}
 	}
-	if m.pacing.extensions == pace.Allowed {
+	if m.pacing.extensions == slack.Allowed {
 		r.Slack = m.pacing.ownerSlack
 	}
 	if !r.Continues(since) {
@@ -99,7 +99,7 @@ func (m machineSeat) Follow(now bucket.Instant, since seat.Cursor, r seat.Routes
 		in.memberAt = now
 	}
 	if r.Quorum {
-		in.ownerSlack = min(r.Slack, pace.MaxSlack)
+		in.ownerSlack = min(r.Slack, slack.Max)
 		in.quorumUntil = now + bucket.Instant(routesTTL)
 	}
 	m.step(now)

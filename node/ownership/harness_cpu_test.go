@@ -3,7 +3,7 @@ package ownership
 import (
 	"time"
 
-	"github.com/drossel-dev/drossel/node/internal/base/pace"
+	"github.com/drossel-dev/drossel/node/internal/base/slack"
 )
 
 // A cpu makes the work of a host take time. The zero value is infinitely fast. As in a Go process, timers
@@ -34,7 +34,7 @@ func (h *host) receive(handle func()) {
 // reportLoad tells the machine what a node would: the cluster version and the lag.
 func (h *host) reportLoad() {
 	if at := h.w.finalizedAt; at != nil && h.w.now >= at[h.id] {
-		h.m.Pacer().Permit(pace.Allowed)
+		h.m.Pacer().Permit(slack.Allowed)
 	}
 	if lag := h.cpu.lag + h.cpu.reported; lag > 0 || h.w.finalizedAt != nil {
 		h.m.Pacer().Lagged(h.time(), lag)

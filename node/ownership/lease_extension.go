@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
-	"github.com/drossel-dev/drossel/node/internal/base/pace"
+	"github.com/drossel-dev/drossel/node/internal/base/slack"
 )
 
 // This file keeps extended leases safe, whatever their length. It implements rules 13 to 16 of DESIGN.md.
@@ -42,7 +42,7 @@ func (l *ownLease) ask(now bucket.Instant, fence, wanted time.Duration) leaseTer
 	}
 	// A shorter lease would hide an earlier one from a voter that has restarted.
 	left := time.Duration(l.until-now) - fence
-	return leaseTerms{extended: true, extension: min(max(0, left), pace.MaxSlack), basis: l.basis}
+	return leaseTerms{extended: true, extension: min(max(0, left), slack.Max), basis: l.basis}
 }
 
 // extensionOf returns the extension that acknowledgements of b grant.
@@ -147,7 +147,7 @@ func (g *grantedLeases) allowsRemoval(now bucket.Instant, id string) bool {
 	for _, leases := range [...]map[Member]grantedLease{g.current, g.earlier} {
 		for who, l := range leases {
 			if who.ID == id && now <= l.until {
-				g.withheld[id] = l.until + bucket.Instant(pace.MaxSlack)
+				g.withheld[id] = l.until + bucket.Instant(slack.Max)
 				return false
 			}
 		}
@@ -169,7 +169,7 @@ func (g *grantedLeases) review(now bucket.Instant, m *Machine) {
 	switch {
 	case m.list.added[m.self.ID] == m.self.Incarnation: // any earlier process voted two list changes ago
 		g.inheritedUntil = now - 1
-	case m.pacing.extensions == pace.Forbidden:
+	case m.pacing.extensions == slack.Forbidden:
 	case now-m.startedAt > withDrift(m.fence()+m.record.longestForgotten()):
 	case slices.ContainsFunc(m.list.members, isUnheard):
 		return
@@ -179,7 +179,7 @@ func (g *grantedLeases) review(now bucket.Instant, m *Machine) {
 
 // unrecordedExtension is the longest extension that a node with a disk grants without a record. A brief
 // delay therefore never waits for a write.
-const unrecordedExtension = 2 * pace.Step
+const unrecordedExtension = 2 * slack.Step
 
 // A leaseRecord tracks Roster.Extended, which spares an idle cluster the longest wait after a restart
 // (rule 18 of DESIGN.md). The zero value suits a node without a disk.
@@ -204,7 +204,7 @@ func (r *leaseRecord) longestForgotten() time.Duration {
 	if r.wasClear {
 		return unrecordedExtension
 	}
-	return pace.MaxSlack
+	return slack.Max
 }
 
 func (m pacer) UseDisk(wasClear bool) { m.record = leaseRecord{hasDisk: true, wasClear: wasClear} }
@@ -212,7 +212,7 @@ func (m pacer) UseDisk(wasClear bool) { m.record = leaseRecord{hasDisk: true, wa
 func (m pacer) NeedsRecord(now bucket.Instant) bool {
 	r := &m.record
 	isInherited := !r.wasClear && m.granted.mayHaveForgotten(now) // the next process must wait too
-	if now < r.neededUntil || (isInherited && m.pacing.extensions != pace.Forbidden) {
+	if now < r.neededUntil || (isInherited && m.pacing.extensions != slack.Forbidden) {
 		return true
 	}
 	r.isWritten = false // the caller may remove the record

@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
-	"github.com/drossel-dev/drossel/node/internal/base/pace"
+	"github.com/drossel-dev/drossel/node/internal/base/slack"
 )
 
 // newExtending is newVoting in a cluster of version 5.
 func newExtending(t *testing.T, ids ...string) *voting {
 	v := newVoting(t, ids...)
-	v.Pacer().Permit(pace.Allowed)
+	v.Pacer().Permit(slack.Allowed)
 	return v
 }
 
@@ -212,15 +212,15 @@ func TestRestartedVoterWaitsForExtendedLeases(t *testing.T) {
 		},
 	}
 	for name, c := range map[string]struct {
-		extensions pace.Extensions
+		extensions slack.Extensions
 		fromB      func(*voting) Message // before the voter can vote
 		wait       time.Duration
 	}{
-		"version 4":       {pace.Forbidden, nil, 410 * ms},
-		"idle":            {pace.Allowed, func(v *voting) Message { return v.names(1) }, 410 * ms},
-		"busy":            {pace.Allowed, func(v *voting) Message { return v.longBeat() }, 5520 * ms},
-		"silent":          {pace.Allowed, nil, 16340 * ms},
-		"unknown version": {pace.Unknown, nil, 16340 * ms},
+		"version 4":       {slack.Forbidden, nil, 410 * ms},
+		"idle":            {slack.Allowed, func(v *voting) Message { return v.names(1) }, 410 * ms},
+		"busy":            {slack.Allowed, func(v *voting) Message { return v.longBeat() }, 5520 * ms},
+		"silent":          {slack.Allowed, nil, 16340 * ms},
+		"unknown version": {slack.Unknown, nil, 16340 * ms},
 	} {
 		for vote, casts := range votes {
 			for _, waited := range []time.Duration{c.wait - 20*ms, c.wait} {
@@ -244,14 +244,14 @@ func TestRestartedVoterWaitsForExtendedLeases(t *testing.T) {
 }
 
 func TestExtensionsNeedVersion5(t *testing.T) {
-	for _, e := range []pace.Extensions{pace.Forbidden, pace.Unknown, pace.Allowed} {
+	for _, e := range []slack.Extensions{slack.Forbidden, slack.Unknown, slack.Allowed} {
 		v := newVoting(t, "a", "b", "c")
 		v.Pacer().Permit(e)
 		v.Pacer().Lagged(v.now, sec)
 		v.Tick(v.now)
 		asks := len(allSent[*extendedBeat](v)) > 0
 		grants := replies[*Ack](v, "b", v.longBeat())
-		if want := e == pace.Allowed; asks != want || grants != want {
+		if want := e == slack.Allowed; asks != want || grants != want {
 			t.Errorf("extensions %d: asks for one: %v, grants one: %v", e, asks, grants)
 		}
 	}
@@ -293,7 +293,7 @@ func TestLongExtensionWaitsForRecord(t *testing.T) {
 	}
 	for _, wasClear := range []bool{false, true} {
 		m := New(Config{Self: Member{"a", 20}}, v.now)
-		m.Pacer().Permit(pace.Allowed)
+		m.Pacer().Permit(slack.Allowed)
 		m.Pacer().UseDisk(wasClear)
 		if m.Pacer().NeedsRecord(v.now) == wasClear {
 			t.Errorf("a restart changes the record; clear before: %v", wasClear)

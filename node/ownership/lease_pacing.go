@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
-	"github.com/drossel-dev/drossel/node/internal/base/pace"
+	"github.com/drossel-dev/drossel/node/internal/base/slack"
 )
 
 // A busy node finds healthy members silent, because it has not read their messages. So it waits longer and
@@ -20,8 +20,8 @@ const (
 
 // pacing is how long a machine currently waits. Each step updates it.
 type pacing struct {
-	pace.Pace
-	extensions pace.Extensions
+	slack.Tracker
+	extensions slack.Extensions
 	slack      time.Duration // for an answer of a quorum
 	ownerSlack time.Duration // for an answer of the slowest owner
 	slowest    time.Duration // and of the slowest member
@@ -40,7 +40,7 @@ type pacing struct {
 }
 
 // factor returns by how much the slowest owner is slower than the protocol assumes.
-func (p *pacing) factor() time.Duration { return 1 + p.ownerSlack/pace.Step }
+func (p *pacing) factor() time.Duration { return 1 + p.ownerSlack/slack.Step }
 
 // timeout returns how long to wait for something that takes at most d in an idle cluster.
 func (p *pacing) timeout(d time.Duration) bucket.Instant {
@@ -54,7 +54,7 @@ func (p *pacing) retry(d time.Duration) bucket.Instant {
 
 // extension returns how much longer than a fence this node would like its lease to be.
 func (p *pacing) extension() time.Duration {
-	if p.extensions != pace.Allowed {
+	if p.extensions != slack.Allowed {
 		return 0
 	}
 	return p.slack
@@ -62,13 +62,13 @@ func (p *pacing) extension() time.Duration {
 
 // heartbeatTimes returns the time between scheduled heartbeats, and the least time before an early one.
 func (p *pacing) heartbeatTimes(members int) (interval, gap time.Duration) {
-	interval = HeartbeatInterval(members) * min(1+p.extension()/pace.Step, maxHeartbeatFactor)
+	interval = HeartbeatInterval(members) * min(1+p.extension()/slack.Step, maxHeartbeatFactor)
 	return interval, min(minHeartbeatGap+p.slack/8, interval*3/4)
 }
 
 // acknowledged records that a quorum has acknowledged b.
 func (p *pacing) acknowledged(now bucket.Instant, b *sentBeat) {
-	if b.seq > p.timedSeq && p.extensions == pace.Allowed {
+	if b.seq > p.timedSeq && p.extensions == slack.Allowed {
 		p.timedSeq = b.seq
 		p.timedSent = b.sent
 		p.roundTrip = time.Duration(now - b.sent)
@@ -84,13 +84,13 @@ func (p *pacing) recordRoundTrip(now bucket.Instant) {
 	}
 }
 
-// pacer implements pace.Pacer.
+// pacer implements slack.Pacer.
 type pacer struct{ *Machine }
 
 // Pacer returns the part of m that adapts to load. Only a node's partition manager needs it.
-func (m *Machine) Pacer() pace.Pacer { return pacer{m} }
+func (m *Machine) Pacer() slack.Pacer { return pacer{m} }
 
-func (m pacer) Permit(e pace.Extensions) { m.pacing.extensions = e }
+func (m pacer) Permit(e slack.Extensions) { m.pacing.extensions = e }
 
 func (m pacer) Slack() time.Duration { return m.pacing.slowest }
 
@@ -138,17 +138,17 @@ func (m pacer) update(now bucket.Instant) {
 		ofOwners = max(ofOwners, m.informed.ownerSlack)
 	}
 	quorum := m.list.Majority()
-	slack := p.Slack(now)
+	own := p.Slack(now)
 	if needed := min(quorum-1-quick, len(slow)); needed > 0 {
 		slices.Sort(slow)
-		slack = max(slack, slow[needed-1])
+		own = max(own, slow[needed-1])
 	}
-	if slack > p.slack && p.extensions == pace.Allowed { // the current lease may be too short for the next round trip
+	if own > p.slack && p.extensions == slack.Allowed { // the current lease may be too short for the next round trip
 		m.beatNow = true
 	}
-	p.slack = slack
+	p.slack = own
 	before := p.ownerSlack
-	p.ownerSlack = max(slack, ofOwners)
+	p.ownerSlack = max(own, ofOwners)
 	if p.ownerSlack < before { // or a split vote would outlast the load
 		m.voter.limitHeirs(p.timeout(claimTimeout))
 	}
@@ -163,14 +163,14 @@ func (m pacer) update(now bucket.Instant) {
 // decideToYield decides whether this node gives up its partitions. The arguments tell whether a quorum of the
 // other members is quick, and whether one accepts partitions.
 func (p *pacing) decideToYield(now bucket.Instant, areQuick, areWilling bool) {
-	p.isOutlier = areQuick && p.extensions == pace.Allowed && p.LocalSlack(now) > 0
+	p.isOutlier = areQuick && p.extensions == slack.Allowed && p.LocalSlack(now) > 0
 	if !p.isOutlier {
 		p.evenAt = now
 	}
 	switch {
 	case !p.IsShort(now), !areWilling:
 		p.yields = false
-	case p.timedSent < p.evenAt+bucket.Instant(pace.Step): // unread heartbeats may show that all are busy
+	case p.timedSent < p.evenAt+bucket.Instant(slack.Step): // unread heartbeats may show that all are busy
 	case p.IsStillShort(now): // and not just the last to recover
 		p.yields = true
 	}
@@ -179,7 +179,7 @@ func (p *pacing) decideToYield(now bucket.Instant, areQuick, areWilling bool) {
 // announce returns the terms of this node's next heartbeat.
 func (m pacer) announce(now bucket.Instant) leaseTerms {
 	p := &m.pacing
-	if p.extensions != pace.Allowed {
+	if p.extensions != slack.Allowed {
 		return leaseTerms{}
 	}
 	p.recordRoundTrip(now)

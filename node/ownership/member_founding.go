@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/drossel-dev/drossel/bucket"
-	"github.com/drossel-dev/drossel/node/internal/base/pace"
+	"github.com/drossel-dev/drossel/node/internal/base/slack"
 )
 
 // New nodes that reach no member found a second cluster. Without disks, its counts cannot be merged
@@ -49,7 +49,7 @@ func (l List) overlaps(other List) bool {
 // ranksFoundings reports whether this node keeps the clusters of different foundings apart. That needs
 // cluster version 5, like extended leases. A founder does not know its version yet.
 func (m *Machine) ranksFoundings() bool {
-	return !m.record.hasDisk && m.pacing.extensions != pace.Forbidden
+	return !m.record.hasDisk && m.pacing.extensions != slack.Forbidden
 }
 
 // isForeign reports whether l belongs to a cluster of another founding.
@@ -76,7 +76,7 @@ func (m *Machine) handleForeignList(now bucket.Instant, from string, l List) (ha
 		return false
 	case l.founded() < m.list.founded():
 		return m.handleEarlierList(from, l)
-	case m.pacing.extensions != pace.Allowed: // the sender may be unable to decode precedes
+	case m.pacing.extensions != slack.Allowed: // the sender may be unable to decode precedes
 		return false
 	case m.leaving: // the later cluster would join one that is about to end
 	case m.Member():

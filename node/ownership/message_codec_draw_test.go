@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"github.com/drossel-dev/drossel/node/internal/base/pace"
+	"github.com/drossel-dev/drossel/node/internal/base/slack"
 )
 
 func TestRoundTrips(t *testing.T) {
@@ -42,13 +42,13 @@ func drawn[T any, P interface {
 
 func drawnExtended() *rapid.Generator[Message] {
 	heartbeat := drawn[Heartbeat]()
-	slack := rapid.Int64Range(0, int64(pace.MaxSlack))
+	slacks := rapid.Int64Range(0, int64(slack.Max))
 	return rapid.Custom(func(t *rapid.T) Message {
 		return &extendedBeat{heartbeat.Draw(t, "heartbeat").(*Heartbeat), leaseTerms{
 			extended:  rapid.Bool().Draw(t, "extended"),
-			extension: time.Duration(slack.Draw(t, "extension")),
+			extension: time.Duration(slacks.Draw(t, "extension")),
 			basis:     rapid.Uint64().Draw(t, "basis"),
-			slack:     time.Duration(slack.Draw(t, "slack")),
+			slack:     time.Duration(slacks.Draw(t, "slack")),
 			yields:    rapid.Bool().Draw(t, "yields"),
 		}}
 	})

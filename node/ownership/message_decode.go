@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/wire"
-	"github.com/drossel-dev/drossel/node/internal/base/pace"
+	"github.com/drossel-dev/drossel/node/internal/base/slack"
 )
 
 // Decode decodes a message that Append has encoded. The result does not alias b, and its size is at
@@ -119,11 +119,11 @@ func (r *reader) heartbeat() *Heartbeat {
 	return hb
 }
 
-// slack reads a duration of at most pace.MaxSlack.
+// slack reads a duration of at most slack.Max.
 func (r *reader) slack() time.Duration {
 	d := r.Uvarint()
-	if d > uint64(pace.MaxSlack) {
-		r.Fail("slack of %d ns, want at most %v", d, pace.MaxSlack)
+	if d > uint64(slack.Max) {
+		r.Fail("slack of %d ns, want at most %v", d, slack.Max)
 	}
 	return time.Duration(d)
 }

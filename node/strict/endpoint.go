@@ -12,7 +12,7 @@ import (
 	"github.com/sony/gobreaker/v2"
 
 	"github.com/drossel-dev/drossel/bucket/redis"
-	"github.com/drossel-dev/drossel/node/internal/base/pace"
+	"github.com/drossel-dev/drossel/node/internal/base/slack"
 )
 
 // An endpoint is the target of one URL: a single server, a cluster, or a master found through
@@ -170,7 +170,7 @@ func (e *endpoint) ask(
 
 // isOwnDelay reports whether err is a timeout while this process is short of CPU. The reply may just be unread.
 func isOwnDelay(err error) bool {
-	return errors.Is(err, context.DeadlineExceeded) && pace.SlackNow() > 0
+	return errors.Is(err, context.DeadlineExceeded) && slack.Now() > 0
 }
 
 func (e *endpoint) close() {

@@ -58,7 +58,7 @@ func (cs *Customers) Change(ctx context.Context, changes []policy.CustomerChange
 		r.KeyResult = written[j]
 		r.Warning = customerWarning(policies, c, &before[j])
 		if len(changes) == 1 && r.Err == nil && c.Apply(policy.Customer{}).Suspended {
-			r.Warning = joinWarnings(r.Warning, wrongCustomer(ctx, cs.store.Limits, policies, c.ID))
+			r.Warning = joinWarnings(r.Warning, wrongCustomer(ctx, cs.store.Settings, policies, c.ID))
 		}
 		records[j] = audit.Record{
 			Action: audit.CustomerSet, Key: []string{c.ID}, Before: before[j].Summary(), After: r.Customer.Summary(),

@@ -14,12 +14,12 @@ import (
 // An identityStore writes API keys and customer records, and invalidates this node's cached copies. So a
 // revocation holds at the node that has confirmed it, even if the owner fails at once.
 type identityStore struct {
-	*keystore.Limits
+	*keystore.Settings
 	invalidate func(bucket.ID)
 }
 
 func (s identityStore) Set(ctx context.Context, entries []transport.Entry) []policy.KeyResult {
-	results := s.Limits.Set(ctx, entries)
+	results := s.Settings.Set(ctx, entries)
 	for i := range results {
 		s.written(entries[i].ID, &results[i])
 	}
@@ -29,7 +29,7 @@ func (s identityStore) Set(ctx context.Context, entries []transport.Entry) []pol
 func (s identityStore) Update(
 	ctx context.Context, ids []bucket.ID, edit func(i int, text string) (string, error),
 ) []policy.KeyResult {
-	results := s.Limits.Update(ctx, ids, edit)
+	results := s.Settings.Update(ctx, ids, edit)
 	for i := range results {
 		s.written(ids[i], &results[i])
 	}

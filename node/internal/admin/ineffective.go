@@ -37,7 +37,7 @@ func unreachableKey(set *policy.Set, p *policy.Policy, key *policy.ListedKey, re
 
 // unlimitedTier warns about an override for a key whose customer record or API key selects an unlimited tier.
 func unlimitedTier(
-	ctx context.Context, cl *cluster.Cluster, store *keystore.Limits, set *policy.Set, req *policy.Request,
+	ctx context.Context, cl *cluster.Cluster, store *keystore.Settings, set *policy.Set, req *policy.Request,
 ) string {
 	p, err := set.Policy(req.Policy)
 	if err != nil || !slices.ContainsFunc(p.Variants(), isUnenforced) {
@@ -72,7 +72,7 @@ func unlimitedTier(
 func isUnenforced(v *policy.Policy) bool { return v.Enforced() == nil && v.InFlight() == nil }
 
 // wrongCustomer warns about suspending a user where records belong to tenants, or the reverse.
-func wrongCustomer(ctx context.Context, store *keystore.Limits, set *policy.Set, id string) string {
+func wrongCustomer(ctx context.Context, store *keystore.Settings, set *policy.Set, id string) string {
 	attribute := set.CustomerAttribute()
 	other := map[string]string{"tenant": "user", "user": "tenant"}[attribute]
 	ctx, cancel := store.WithTimeout(ctx, previousTimeout)
@@ -100,7 +100,7 @@ func lacksCustomer(set *policy.Set, k *policy.APIKey) string {
 }
 
 // apiKeysOf returns the keys of a user or a tenant, in the file and in the store, if keys are verified.
-func apiKeysOf(ctx context.Context, store *keystore.Limits, set *policy.Set, attribute, name string) []policy.APIKey {
+func apiKeysOf(ctx context.Context, store *keystore.Settings, set *policy.Set, attribute, name string) []policy.APIKey {
 	section := set.APIKeys()
 	if section == nil || section.Shadow {
 		return nil

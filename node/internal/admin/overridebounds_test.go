@@ -24,7 +24,7 @@ import (
 type remoteOwner struct {
 	cluster.Peers
 	mux    cluster.Mux
-	store  *keystore.Limits
+	store  *keystore.Settings
 	before func(ctx context.Context, m transport.Method)
 }
 
@@ -60,7 +60,7 @@ func newRemoteOverrides(t *testing.T) (*Overrides, *remoteOwner) {
 		t.Fatal(err)
 	}
 	owner := &remoteOwner{before: func(context.Context, transport.Method) {}}
-	newStore := func(routes routeTo, mux *cluster.Mux) *keystore.Limits {
+	newStore := func(routes routeTo, mux *cluster.Mux) *keystore.Settings {
 		tb, _ := table.New(1, 1<<20, e.Limits, table.Lending{})
 		return keystore.New(keystore.Config{
 			Logger: log, Clock: cl, Partitions: 1, Partition: cl.PartitionOf, Owned: tb, Copies: tb, Routes: routes,

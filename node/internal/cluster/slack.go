@@ -11,7 +11,7 @@ import (
 // A deadline that the operator or the caller has set never does.
 
 // Slack returns how much longer than usual another node may take to answer. It is 0 in an idle cluster, and at
-// most pace.MaxSlack.
+// most slack.Max.
 func (c *Cluster) Slack() time.Duration { return c.slackAt(c.Elapsed()) }
 
 func (c *Cluster) slackAt(now time.Duration) time.Duration {

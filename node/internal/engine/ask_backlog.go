@@ -20,7 +20,7 @@ type Backlogs struct {
 	owner      *owner.Owner
 	debts      *debts.Ledger
 	outbox     *reservations.Outbox
-	central    *strictstore.Central
+	strict     *strictstore.Limiter
 	allowances *allowance.Holder
 }
 
@@ -28,13 +28,13 @@ type Backlogs struct {
 func (b *Backlogs) sizeFor(k *key) int {
 	switch pl := k.Plan; {
 	case pl.After && pl.IsStrict():
-		return max(b.outbox.Len(), b.central.Uncharged())
+		return max(b.outbox.Len(), b.strict.Uncharged())
 	case k.booking != nil:
 		return b.outbox.Len()
 	case pl.After: // part of the cost may be consumed on admission
 		return max(b.outbox.Len(), b.debts.Stats().Open)
 	case pl.IsStrict():
-		return b.central.Uncharged()
+		return b.strict.Uncharged()
 	}
 	return b.debts.Stats().Open
 }
@@ -70,7 +70,7 @@ func (b *Backlogs) bypassOwner(k *key) bool {
 // Len returns the number of keys and updates whose usage waits for an owner or for Redis.
 func (b *Backlogs) Len() int {
 	forOwners, forRedis := b.outbox.Uncharged()
-	return b.debts.Stats().Open + forOwners + forRedis + b.central.Uncharged()
+	return b.debts.Stats().Open + forOwners + forRedis + b.strict.Uncharged()
 }
 
 func (b *Backlogs) forOwners() int {

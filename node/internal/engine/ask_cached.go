@@ -18,7 +18,7 @@ func (e *Engine) DropCached(id bucket.ID) {
 func (e *Engine) endDenials(id bucket.ID) {
 	e.Leases.EndDenials(id)
 	e.Shortcuts.Denials.Interrupt(id, e.cl.Now)
-	e.Central.DropDenial(id)
+	e.Redis.DropDenial(id)
 	e.Queues.ForgetRefusals(id)
 	e.unspent.Forget(id)
 	e.Rules.Load().ForgetVerdicts(id)

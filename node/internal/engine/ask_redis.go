@@ -33,7 +33,7 @@ func (e *Engine) askRedisCache(k *key, d *policy.Decision) (decided bool) {
 	var r strictstore.Request
 	var res strictstore.Result
 	k.forRedis(&r)
-	if decided = e.Central.Cached(k.Plan.Central, &r, &res); decided {
+	if decided = e.Redis.Cached(k.Plan.Redis, &r, &res); decided {
 		k.decide(d, res.Decision, res.Which, policy.Redis, redisDeciders[res.By], e.cl.Name)
 	}
 	return decided
@@ -67,7 +67,7 @@ func (e *Engine) askRedisOrFallBack(
 		return e.describeCharge(ctx, *k, req, until, d)
 	}
 	if k.op == opRefund {
-		e.Central.Flush(ctx, k.Plan.Central, k.ID, (until-e.cl.Elapsed())/2)
+		e.Redis.Flush(ctx, k.Plan.Redis, k.ID, (until-e.cl.Elapsed())/2)
 	}
 	lost, err := e.askRedis(ctx, k, until, d)
 	switch {
@@ -90,11 +90,11 @@ func (e *Engine) chargeInRedis(ctx context.Context, k *key, until time.Duration)
 	if !k.Plan.Policy.Strict.Approximate { // approximate counters have no bookings
 		b := u.ForRedis()
 		b.Timeout = e.cl.RedisTimeout(until - e.cl.Elapsed())
-		_, err = e.Central.Book(ctx, k.Plan.Central, b)
+		_, err = e.Redis.Book(ctx, k.Plan.Redis, b)
 		isDown = err != nil && ctx.Err() == nil
 	}
 	if errors.Is(err, redis.ErrNotDone) {
-		e.Central.ChargeLater(k.Plan.Central, k.ID, k.Plan.AllCosts(k.Cost, k.Each))
+		e.Redis.ChargeLater(k.Plan.Redis, k.ID, k.Plan.AllCosts(k.Cost, k.Each))
 	} else if err != nil { // Redis may have it, and recognizes its number
 		u.Valid = chargeRetry
 		e.Reservations.Outbox.Deliver(u)
@@ -124,7 +124,7 @@ func (e *Engine) askRedis(
 		MayPrefetch: e.cl.Stage() == cluster.Running, Timeout: e.cl.RedisTimeout(until - e.cl.Elapsed()), Ago: k.ago(e.cl),
 	}
 	k.forRedis(&r)
-	res, err := e.Central.Decide(ctx, k.Plan.Central, &r)
+	res, err := e.Redis.Decide(ctx, k.Plan.Redis, &r)
 	if err != nil {
 		if lost, ok := errors.AsType[*strictstore.Unanswered](err); ok {
 			return lost, nil
@@ -147,7 +147,7 @@ func (e *Engine) bookInRedis(ctx context.Context, l *leg) error {
 	until, _ := e.cl.UntilStrict(ctx)
 	b := reservations.NewUpdate(&l.Key, l.booking).ForRedis()
 	b.Timeout, b.New = e.cl.RedisTimeout(l.deadline(e.cl, until)-e.cl.Elapsed()), l.req.ID == ""
-	booked, err := e.Central.Book(ctx, l.Plan.Central, b)
+	booked, err := e.Redis.Book(ctx, l.Plan.Redis, b)
 	switch {
 	case err == nil:
 		l.forgotten = booked.Forgotten
@@ -184,16 +184,16 @@ func (e *Engine) decideWithoutRedis(
 		e.fallBack(k, d)
 		switch {
 		case !d.Allowed:
-			e.Central.Drop(lost)
+			e.Redis.Drop(lost)
 		case k.hold != nil:
 			k.hold.unanswered = lost
 		default:
-			e.Central.Keep(lost)
+			e.Redis.Keep(lost)
 		}
 		return nil
 	}
 	if a, limit := e.levels.take(k); !a.Allowed && pl.Never(k.Cost, k.Each) < 0 {
-		e.Central.Drop(lost)
+		e.Redis.Drop(lost)
 		k.decide(d, a, limit, policy.Local, rules.ByFallback, e.cl.Name)
 		d.Degraded = true
 		e.counters.fallbacks[policy.UnreachableLocal].Add(1)
@@ -216,13 +216,13 @@ func (e *Engine) decideWithoutRedis(
 	err := e.finish(ctx, k, req, d)
 	switch {
 	case err != nil || !d.Allowed || k.op == opLook:
-		e.Central.Drop(lost)
+		e.Redis.Drop(lost)
 		e.levels.giveBack(k)
 	case k.hold != nil:
 		k.hold.unanswered = lost // charged when the hold is committed
 	case k.booking != nil: // the outbox delivers it
 	default:
-		e.Central.Charge(lost, pl.AllCosts(k.Cost, k.Each))
+		e.Redis.Charge(lost, pl.AllCosts(k.Cost, k.Each))
 	}
 	if !d.Degraded && err == nil { // else fallBack has counted it
 		d.Degraded = true

@@ -321,7 +321,7 @@ func (e *Engine) holdInRedis(ctx context.Context, ls legs, until time.Duration) 
 			wg.Go(func() {
 				var lost *strictstore.Unanswered
 				if lost, l.err = e.askRedis(ctx, &l.key, min(until, e.cl.Elapsed()+shadowTimeout), &l.d); lost != nil {
-					e.Central.Keep(lost)
+					e.Redis.Keep(lost)
 					l.err = errShadowLate
 				}
 			})
@@ -375,11 +375,11 @@ func (e *Engine) endHold(k *key, now bucket.Instant, commit bool) bool {
 	switch {
 	case h.unanswered == nil:
 	case !commit:
-		e.Central.Drop(h.unanswered)
+		e.Redis.Drop(h.unanswered)
 	case h.place == heldNowhere:
-		e.Central.Keep(h.unanswered)
+		e.Redis.Keep(h.unanswered)
 	default:
-		e.Central.Charge(h.unanswered, h.costs)
+		e.Redis.Charge(h.unanswered, h.costs)
 	}
 	switch end := (transport.HoldEnd{ID: k.ID, Hold: h.id, Commit: commit}); h.place {
 	case heldInTable:
@@ -420,7 +420,7 @@ func (e *Engine) endHold(k *key, now bucket.Instant, commit bool) bool {
 		}
 	case heldInRedis:
 		if !commit {
-			h.returned = e.Central.Return(h.redis)
+			h.returned = e.Redis.Return(h.redis)
 		}
 	}
 	return true

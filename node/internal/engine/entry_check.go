@@ -75,7 +75,7 @@ func (e *Engine) Allow(ctx context.Context, name, key string) (bool, error) {
 		err = e.check(ctx, &req, &d)
 	case err == nil:
 		e.Coverage.Check(&req)
-		err = e.checkKey(ctx, r.Only.For(&req), &req, &d, e.Denials.Book == nil && r.Only.Sampler == nil)
+		err = e.checkKey(ctx, r.Only.For(&req), &req, &d, e.Denials.Log == nil && r.Only.Sampler == nil)
 	}
 	e.Denials.Checked(&req, &d, err)
 	return d.Allowed && err == nil, err

@@ -314,7 +314,7 @@ func (g *banGate) isFinal(ctx context.Context, l *leg) bool {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if l.Plan.IsStrict() {
-		stored, _, err := g.e.Central.Read(ctx, l.Plan.Central, l.ID, true)
+		stored, _, err := g.e.Redis.Read(ctx, l.Plan.Redis, l.ID, true)
 		exceeds := false // the denial may have been cached before an attempt was cancelled
 		for i, r := range stored {
 			exceeds = exceeds || l.exceeds(i, r.Used)

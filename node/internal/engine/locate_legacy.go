@@ -251,7 +251,7 @@ func (s *legacyKeys) charge(ctx context.Context, pl *rules.Plan, id bucket.ID, c
 	if pl.IsStrict() {
 		b := reservations.NewUpdate(&k.Key, k.booking).ForRedis()
 		b.Timeout = levelTimeout
-		booked, err := s.e.Central.Book(ctx, pl.Central, b)
+		booked, err := s.e.Redis.Book(ctx, pl.Redis, b)
 		return !booked.Gone, err
 	}
 	d, err := s.e.askStandalone(ctx, &k)
@@ -269,7 +269,7 @@ func (s *legacyKeys) erase(ctx context.Context, pl *rules.Plan, id bucket.ID, us
 		return nil
 	}
 	if pl.IsStrict() {
-		if pl.Central.CheckRefund() == nil {
+		if pl.Redis.CheckRefund() == nil {
 			k := key{Key: s.keyOf(pl, id, used), keyRequest: keyRequest{op: opRefund, shadow: true}}
 			k.until = cl.Elapsed() + levelTimeout
 			d, err := s.e.askStandalone(ctx, &k)
@@ -278,8 +278,8 @@ func (s *legacyKeys) erase(ctx context.Context, pl *rules.Plan, id bucket.ID, us
 			}
 			return err
 		}
-		_, err := s.e.Central.ForgetStored(ctx, pl.Central, id, false)
-		s.e.Central.Forget(id, bucket.AllLimits)
+		_, err := s.e.Redis.ForgetStored(ctx, pl.Redis, id, false)
+		s.e.Redis.Forget(id, bucket.AllLimits)
 		return err
 	}
 	if owner := cl.View().Link(cl.PartitionOf(id)); owner != nil {

@@ -11,7 +11,7 @@ import (
 var (
 	putGroupsCall = cluster.Call[[]byte, []byte]{Method: transport.PutGroups}
 	getGroupsCall = cluster.Call[[]byte, []byte]{Method: transport.GetGroups}
-	billsCall     = cluster.Call[[]byte, []byte]{Method: transport.Settle}
+	debtsCall     = cluster.Call[[]byte, []byte]{Method: transport.Settle}
 	readSavedCall = cluster.Call[[]byte, []byte]{Method: transport.ReadSaved, Slow: true}
 )
 
@@ -22,7 +22,7 @@ type handler = func(from transport.Hello, body []byte) ([]byte, error)
 func (m *Manager) registerCalls(mux *cluster.Mux) {
 	putGroupsCall.Handle(mux, m.requireOwnership(m.servePutGroups))
 	getGroupsCall.Handle(mux, m.requireOwnership(m.serveGetGroups))
-	billsCall.Handle(mux, m.serveBills)
+	debtsCall.Handle(mux, m.serveDebts)
 	readSavedCall.Handle(mux, m.serveReadSaved)
 	hungDiskCall.Handle(mux, m.serveHungDisk)
 }

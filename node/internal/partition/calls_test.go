@@ -22,18 +22,18 @@ func TestStaticClusterRefusesOwnershipCalls(t *testing.T) {
 	if _, err := e.cfg.Mux.Answer(transport.Hello{ID: "b"}, transport.ReadSaved, transport.AppendParts([]byte{0}, []int{0})); err != nil {
 		t.Errorf("ReadSaved needs no ownership: %v", err)
 	}
-	if !e.SendBill(t.Context(), "a", &transport.Bill{Seq: 1}) {
+	if !e.SendDebts(t.Context(), "a", &transport.Bill{Seq: 1}) {
 		t.Error("a bill needs no ownership")
 	}
 }
 
-// billedPeers answer bills with a fixed reply for each node.
-type billedPeers struct {
+// creditors answer debts with a fixed reply for each node.
+type creditors struct {
 	noPeers
 	replies map[string][]byte
 }
 
-func (p billedPeers) Call(_ context.Context, id string, m transport.Method, body []byte) ([]byte, error) {
+func (p creditors) Call(_ context.Context, id string, m transport.Method, body []byte) ([]byte, error) {
 	if reply, ok := p.replies[id]; ok && m == transport.Settle {
 		_, err := transport.DecodeBills(body)
 		return reply, err
@@ -45,9 +45,9 @@ func TestSendBillToPeer(t *testing.T) {
 	e := newManager(t, nil, nil)
 	e.EnableOwnership(t.Context())
 	// The peer "a" is a newer process with this node's name.
-	e.cfg.Peers = billedPeers{replies: map[string][]byte{"owner": {1}, "a": {1}, "former": {0}, "empty": {}}}
+	e.cfg.Peers = creditors{replies: map[string][]byte{"owner": {1}, "a": {1}, "former": {0}, "empty": {}}}
 	for node, want := range map[string]bool{"owner": true, "a": true, "former": false, "empty": false, "down": false} {
-		if got := e.SendBill(t.Context(), node, &transport.Bill{Seq: 1}); got != want {
+		if got := e.SendDebts(t.Context(), node, &transport.Bill{Seq: 1}); got != want {
 			t.Errorf("charged at %s: %v, want %v", node, got, want)
 		}
 	}
@@ -59,14 +59,14 @@ func TestSendBillToSelf(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		e.EnableOwnership(ctx)
-		bill := &transport.Bill{Partition: 1, Seq: 1}
-		if e.SendBill(ctx, "a", bill) {
+		debt := &transport.Bill{Partition: 1, Seq: 1}
+		if e.SendDebts(ctx, "a", debt) {
 			t.Error("charged before the node owns the partition")
 		}
 		e.Step(func(now bucket.Instant, m *ownership.Machine) { m.FoundAlone(now) })
 		defer run(e, ctx)()
 		time.Sleep(5 * time.Second)
-		if !e.SendBill(ctx, "a", bill) {
+		if !e.SendDebts(ctx, "a", debt) {
 			t.Error("not charged by the only member")
 		}
 	})

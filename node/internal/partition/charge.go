@@ -14,47 +14,47 @@ import (
 )
 
 // While the owner of a key is unreachable, other nodes admit checks by fallback. Later they send
-// the owner bills that list what they admitted. A process numbers its bills for each partition, and
+// the owner what they have admitted, as debts. A process numbers its debts for each partition, and
 // resends each until it is confirmed. The owner records the last number that it charged, and that
-// record moves with the partition, so each bill is charged exactly once even if the owner changes.
+// record moves with the partition, so each debt is charged exactly once even if the owner changes.
 
-// SendBill sends a bill of this process to the owner of its partition, which may be this node. It
-// reports whether the bill is known to be charged. If not, send it again: it is charged only once.
-func (m *Manager) SendBill(ctx context.Context, node string, b *transport.Bill) bool {
+// SendDebts sends a debt of this process to the owner of its partition, which may be this node. It
+// reports whether the debt is known to be charged. If not, send it again: it is charged only once.
+func (m *Manager) SendDebts(ctx context.Context, node string, b *transport.Bill) bool {
 	// A peer has this node's name if a newer process has replaced it, so a refusal here is not final.
-	if node == m.cfg.Name && m.ChargeBill(cluster.ProcessName(node, m.cfg.Boot), b) {
+	if node == m.cfg.Name && m.ChargeDebts(cluster.ProcessName(node, m.cfg.Boot), b) {
 		return true
 	}
-	reply, err := billsCall.Ask(ctx, m.cfg.Peers, node, transport.AppendBill(nil, b))
+	reply, err := debtsCall.Ask(ctx, m.cfg.Peers, node, transport.AppendBill(nil, b))
 	return err == nil && len(reply) == 1 && reply[0] == 1
 }
 
-// serveBills answers a transport.Settle call. The reply has one byte for each bill: 1 if it has
+// serveDebts answers a transport.Settle call. The reply has one byte for each debt: 1 if it has
 // been charged, now or earlier, and 0 if it has to be sent again.
-func (m *Manager) serveBills(from transport.Hello, body []byte) ([]byte, error) {
-	bills, err := transport.DecodeBills(body)
+func (m *Manager) serveDebts(from transport.Hello, body []byte) ([]byte, error) {
+	debts, err := transport.DecodeBills(body)
 	if err != nil {
 		return nil, err
 	}
-	reply := make([]byte, len(bills))
-	for i := range bills {
-		if bills[i].Partition >= m.cfg.Partitions {
+	reply := make([]byte, len(debts))
+	for i := range debts {
+		if debts[i].Partition >= m.cfg.Partitions {
 			return nil, fmt.Errorf("%w: bill for partition %d, but there are only %d",
-				ownership.ErrMessage, bills[i].Partition, m.cfg.Partitions)
+				ownership.ErrMessage, debts[i].Partition, m.cfg.Partitions)
 		}
-		if m.ChargeBill(cluster.ProcessName(from.ID, from.Boot), &bills[i]) {
+		if m.ChargeDebts(cluster.ProcessName(from.ID, from.Boot), &debts[i]) {
 			reply[i] = 1
 		}
 	}
 	return reply, nil
 }
 
-// ChargeBill debits the buckets that a bill lists, unless the bill was already charged. It returns
-// false if this node does not decide for the partition, or if the bill has to wait for memory.
-func (m *Manager) ChargeBill(debtor string, b *transport.Bill) bool {
+// ChargeDebts debits the buckets that a debt lists, unless the debt was already charged. It returns
+// false if this node does not decide for the partition, or if the debt has to wait for memory.
+func (m *Manager) ChargeDebts(debtor string, b *transport.Bill) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.machine != nil && !m.decides(b.Partition) { // fixed members never send a bill to the wrong node
+	if m.machine != nil && !m.decides(b.Partition) { // fixed members never send a debt to the wrong node
 		return false
 	}
 	groups := make(map[uint32]*table.Group)
@@ -74,7 +74,7 @@ func (m *Manager) ChargeBill(debtor string, b *transport.Bill) bool {
 	if m.lacksRoom(b, groups) && !m.cfg.Leavers.Has(debtor) {
 		return false
 	}
-	if !m.tables[owned].Ledgers[b.Partition].Bills.Apply(debtor, b.Seq) {
+	if !m.tables[owned].Ledgers[b.Partition].Debts.Apply(debtor, b.Seq) {
 		return true
 	}
 	now := m.clock.Now()
@@ -93,11 +93,11 @@ func (m *Manager) ChargeBill(debtor string, b *transport.Bill) bool {
 		}
 	}
 	m.cfg.Allowances.Invalidate(b.Partition)
-	m.merger.NoteBill(b.Partition, debtor, b.Seq, charged)
+	m.merger.NoteDebt(b.Partition, debtor, b.Seq, charged)
 	return true
 }
 
-// lacksRoom reports whether a bill has durable usage that has to wait for memory. A bill is charged
+// lacksRoom reports whether a debt has durable usage that has to wait for memory. A debt is charged
 // whole, so a table within its bound accepts any: otherwise a large one might never fit.
 func (m *Manager) lacksRoom(b *transport.Bill, groups map[uint32]*table.Group) bool {
 	if m.owned.Bytes() <= m.owned.MaxBytes() {

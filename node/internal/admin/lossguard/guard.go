@@ -27,11 +27,11 @@ var usageCall = cluster.Call[[]uint64, bool]{Method: cluster.AskLimitUsage, Slow
 type Guard struct {
 	cl    *cluster.Cluster
 	owned *table.Table
-	store *keystore.Limits
+	store *keystore.Settings
 }
 
 // New returns a Guard, and registers its call with cl.
-func New(cl *cluster.Cluster, owned *table.Table, store *keystore.Limits) *Guard {
+func New(cl *cluster.Cluster, owned *table.Table, store *keystore.Settings) *Guard {
 	g := &Guard{cl, owned, store}
 	usageCall.Handle(&cl.Mux, g.serveUsage)
 	return g

@@ -1,4 +1,4 @@
-package pace
+package slack
 
 import (
 	"runtime"
@@ -19,7 +19,7 @@ type Meter struct {
 
 	mu    sync.Mutex // never held while calling probe
 	yield func()
-	pace  Pace
+	pace  Tracker
 }
 
 // NewMeter returns a Meter whose times count from origin.
@@ -36,19 +36,19 @@ func (m *Meter) SetScheduler(yield func()) {
 	m.yield = yield
 }
 
-// SlackNow waits for the CPU once, and returns the slack that this wait calls for. It tells code without a Meter
+// Now waits for the CPU once, and returns the slack that this wait calls for. It tells code without a Meter
 // whether its own process may have caused a timeout.
-func SlackNow() time.Duration {
+func Now() time.Duration {
 	began := time.Now()
 	runtime.Gosched()
-	return min(slackLags*time.Since(began), MaxSlack).Truncate(Step)
+	return min(slackLags*time.Since(began), Max).Truncate(Step)
 }
 
 // A Reading is the state of a Meter.
 type Reading struct {
 	Lag     time.Duration // the latest wait, which may not have ended
-	Slack   time.Duration // see Pace.Slack
-	IsShort bool          // see Pace.IsShort
+	Slack   time.Duration // see Tracker.Slack
+	IsShort bool          // see Tracker.IsShort
 }
 
 // Read returns the current state, and starts a probe if one is due.

@@ -1,4 +1,4 @@
-package pace
+package slack
 
 import (
 	"time"
@@ -9,9 +9,9 @@ import (
 const (
 	// Step is the unit of slack, so that small delays change nothing. It is also the shortest authority lease.
 	Step = 400 * time.Millisecond
-	// MaxSlack bounds the slack, so that a lease lasts at most 16 s. All releases must agree on it: a restarted
+	// Max bounds the slack, so that a lease lasts at most 16 s. All releases must agree on it: a restarted
 	// member relies on it for safety.
-	MaxSlack = 39 * Step
+	Max = 39 * Step
 
 	// The slack covers this many waits for the CPU, and this many round trips.
 	slackLags       = 12
@@ -29,9 +29,9 @@ const (
 	maxSampleWeight = shortAfter / 4
 )
 
-// A Pace turns observed delays into slack: how much longer than usual to wait. It rises at once, and falls
+// A Tracker turns observed delays into slack: how much longer than usual to wait. It rises at once, and falls
 // gradually. The zero value has no slack. It is not safe for concurrent use.
-type Pace struct {
+type Tracker struct {
 	local  peak // for the delays of this process
 	remote peak // for those of its peers
 
@@ -42,55 +42,55 @@ type Pace struct {
 }
 
 // Lagged records how long goroutines currently wait for the CPU.
-func (p *Pace) Lagged(now bucket.Instant, lag time.Duration) {
-	p.local.raise(now, slackLags*lag)
-	p.sample(now, lag)
+func (t *Tracker) Lagged(now bucket.Instant, lag time.Duration) {
+	t.local.raise(now, slackLags*lag)
+	t.sample(now, lag)
 }
 
 // Stalled records that the process has not run for a while. That may have been a single pause, so each stall
 // adds only one Step. The brief pauses of a CPU limit add none, but show that the process is short of CPU.
-func (p *Pace) Stalled(now bucket.Instant, d time.Duration) {
+func (t *Tracker) Stalled(now bucket.Instant, d time.Duration) {
 	if d >= minStall {
-		p.local.raise(now, min(p.LocalSlack(now)+Step, max(slackLags*d, stallSlack)))
+		t.local.raise(now, min(t.LocalSlack(now)+Step, max(slackLags*d, stallSlack)))
 	}
 	if d >= shortLag {
-		p.sample(now, d)
+		t.sample(now, d)
 	}
 }
 
-func (p *Pace) sample(now bucket.Instant, lag time.Duration) {
-	weight := min(time.Duration(now-p.sampledAt), maxSampleWeight)
-	p.sampledAt = now
+func (t *Tracker) sample(now bucket.Instant, lag time.Duration) {
+	weight := min(time.Duration(now-t.sampledAt), maxSampleWeight)
+	t.sampledAt = now
 	if lag < shortLag {
-		p.strain = max(0, p.strain-weight/4)
+		t.strain = max(0, t.strain-weight/4)
 		return
 	}
-	p.strain = min(p.strain+weight, shortAfter)
-	if p.strain == shortAfter {
-		p.shortUntil = now + bucket.Instant(shortMemory)
+	t.strain = min(t.strain+weight, shortAfter)
+	if t.strain == shortAfter {
+		t.shortUntil = now + bucket.Instant(shortMemory)
 	}
 }
 
 // RoundTrip records how long an answer has taken. A single slow answer, as after an outage, is ignored.
-func (p *Pace) RoundTrip(now bucket.Instant, d time.Duration) {
-	p.remote.raise(now, slackRoundTrips*min(d, p.lastRoundTrip))
-	p.lastRoundTrip = d
+func (t *Tracker) RoundTrip(now bucket.Instant, d time.Duration) {
+	t.remote.raise(now, slackRoundTrips*min(d, t.lastRoundTrip))
+	t.lastRoundTrip = d
 }
 
-// Slack returns how much longer than usual to wait: a multiple of Step, up to MaxSlack.
-func (p *Pace) Slack(now bucket.Instant) time.Duration {
-	return max(p.local.at(now), p.remote.at(now))
+// Slack returns how much longer than usual to wait: a multiple of Step, up to Max.
+func (t *Tracker) Slack(now bucket.Instant) time.Duration {
+	return max(t.local.at(now), t.remote.at(now))
 }
 
 // LocalSlack is like Slack, but ignores round trips.
-func (p *Pace) LocalSlack(now bucket.Instant) time.Duration { return p.local.at(now) }
+func (t *Tracker) LocalSlack(now bucket.Instant) time.Duration { return t.local.at(now) }
 
 // IsShort reports whether the process has recently been short of CPU for a second or more.
-func (p *Pace) IsShort(now bucket.Instant) bool { return p.shortUntil != 0 && now < p.shortUntil }
+func (t *Tracker) IsShort(now bucket.Instant) bool { return t.shortUntil != 0 && now < t.shortUntil }
 
 // IsStillShort is like IsShort, but reports false once the lag has ended for a second.
-func (p *Pace) IsStillShort(now bucket.Instant) bool {
-	return p.IsShort(now + bucket.Instant(shortMemory-shortAfter))
+func (t *Tracker) IsStillShort(now bucket.Instant) bool {
+	return t.IsShort(now + bucket.Instant(shortMemory-shortAfter))
 }
 
 // A peak lasts for its own length, within these bounds, and then halves once per halfLife.
@@ -115,7 +115,7 @@ func (p *peak) at(now bucket.Instant) time.Duration {
 }
 
 func (p *peak) raise(now bucket.Instant, slack time.Duration) {
-	slack = min(slack, MaxSlack).Truncate(Step)
+	slack = min(slack, Max).Truncate(Step)
 	if slack >= p.at(now) {
 		p.slack = slack
 		p.until = now + bucket.Instant(min(max(slack, minHold), maxHold))

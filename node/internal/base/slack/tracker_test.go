@@ -1,4 +1,4 @@
-package pace
+package slack
 
 import (
 	"testing"
@@ -18,11 +18,11 @@ func TestSlackRisesAndFalls(t *testing.T) {
 		{100 * ms, 0, 1200 * ms},
 		{100 * ms, 1200 * ms, 400 * ms},
 		{100 * ms, 3200 * ms, 0},
-		{time.Minute, 4999 * ms, MaxSlack},
+		{time.Minute, 4999 * ms, Max},
 		{time.Minute, 15 * time.Second, 0},
 		{time.Minute, 24 * time.Hour, 0},
 	} {
-		var p Pace
+		var p Tracker
 		p.Lagged(at(0), c.lag)
 		if got := p.Slack(at(c.after)); got != c.want {
 			t.Errorf("%v after a lag of %v: slack %v, want %v", c.after, c.lag, got, c.want)
@@ -31,7 +31,7 @@ func TestSlackRisesAndFalls(t *testing.T) {
 }
 
 func TestSinglePauseChangesLittle(t *testing.T) {
-	var p Pace
+	var p Tracker
 	p.Stalled(at(0), time.Minute)
 	p.RoundTrip(at(0), time.Minute)
 	if p.Slack(at(0)) != Step || p.IsShort(at(0)) {
@@ -44,7 +44,7 @@ func TestSinglePauseChangesLittle(t *testing.T) {
 }
 
 func TestThrottledProcessIsShort(t *testing.T) {
-	var p Pace
+	var p Tracker
 	for now := time.Duration(0); now <= 2*time.Second; now += 100 * ms {
 		p.Stalled(at(now), 70*ms)
 		p.Lagged(at(now+20*ms), 0)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/node/internal/base/clock"
-	"github.com/drossel-dev/drossel/node/internal/base/pace"
+	"github.com/drossel-dev/drossel/node/internal/base/slack"
 )
 
 // ErrHung is the error of an operation that was abandoned, or was not started because the disk hangs.
@@ -23,7 +23,7 @@ const (
 )
 
 // slackNow is replaced by tests.
-var slackNow = pace.SlackNow
+var slackNow = slack.Now
 
 // A Guard bounds the operations on one directory. Set its fields before the first use. It is safe for
 // concurrent use.
@@ -45,11 +45,11 @@ func (g *Guard) Hangs() bool { return g.abandoned.Load() > 0 }
 // called when an abandoned operation has succeeded after all.
 func (g *Guard) Do(op func() error, undo func()) error {
 	start := time.Now()
-	var slack time.Duration
+	var extra time.Duration
 	return g.run(g.Timeout, func() bool {
 		overdue := time.Since(start) - g.Timeout
-		slack = max(slack, slackNow()) // the operation may only be waiting for the CPU
-		return overdue >= slack
+		extra = max(extra, slackNow()) // the operation may only be waiting for the CPU
+		return overdue >= extra
 	}, op, undo)
 }
 

@@ -24,15 +24,15 @@ type query struct {
 
 // A Reader reads usage. It is safe for concurrent use.
 type Reader struct {
-	cl      *cluster.Cluster
-	limits  *table.Limits
-	owner   *owner.Owner
-	central *strictstore.Central
+	cl     *cluster.Cluster
+	limits *table.Limits
+	owner  *owner.Owner
+	strict *strictstore.Limiter
 }
 
 // New returns a Reader, and registers its call.
-func New(cl *cluster.Cluster, limits *table.Limits, o *owner.Owner, central *strictstore.Central) *Reader {
-	r := &Reader{cl: cl, limits: limits, owner: o, central: central}
+func New(cl *cluster.Cluster, limits *table.Limits, o *owner.Owner, strict *strictstore.Limiter) *Reader {
+	r := &Reader{cl: cl, limits: limits, owner: o, strict: strict}
 	readCall.Handle(&cl.Mux, r.serve)
 	return r
 }
@@ -49,7 +49,7 @@ func (r *Reader) ReadAndRecall(ctx context.Context, k rules.Key) ([]bucket.Readi
 
 func (r *Reader) read(ctx context.Context, k rules.Key, recall bool) (all []bucket.Reading, err error) {
 	if k.Plan.IsStrict() {
-		stored, _, err := r.central.Read(ctx, k.Plan.Central, k.ID, false)
+		stored, _, err := r.strict.Read(ctx, k.Plan.Redis, k.ID, false)
 		for _, s := range stored {
 			all = append(all, s.Reading)
 		}

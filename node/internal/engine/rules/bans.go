@@ -73,7 +73,7 @@ func (b *Builder) banPlan(limited *Plan, name string) (pl *Plan, err error) {
 		return nil, err
 	}
 	if limited.IsStrict() {
-		pl.Central = strictstore.NewLimits(p.Name, pl.Group.Limits(), policy.Strictness{WaitReplicas: p.Strict.WaitReplicas})
+		pl.Redis = strictstore.NewLimits(p.Name, pl.Group.Limits(), policy.Strictness{WaitReplicas: p.Strict.WaitReplicas})
 	}
 	runtime.AddCleanup(pl, pinned.release, pinned{pl.Group, pl.shares})
 	return pl, nil

@@ -45,32 +45,32 @@ func (cs *cancellations) takeAll() []cancellation {
 
 // Drop cancels an unanswered request that was not admitted. The store refunds it if it has applied it, and
 // otherwise never will apply it. Drop does not block, and ignores nil.
-func (c *Central) Drop(u *Unanswered) {
+func (lim *Limiter) Drop(u *Unanswered) {
 	if u != nil && u.number != 0 {
-		c.cancelAfter(u, 0)
+		lim.cancelAfter(u, 0)
 	}
 }
 
-func (c *Central) cancelAfter(u *Unanswered, delay time.Duration) {
+func (lim *Limiter) cancelAfter(u *Unanswered, delay time.Duration) {
 	// Approximate counters do not know which requests they have counted.
-	if u.limits.strictness.Approximate || c.cancellations.pending.Load() >= maxCancellations {
-		c.lost.Add(1)
-		c.Keep(u)
+	if u.limits.strictness.Approximate || lim.cancellations.pending.Load() >= maxCancellations {
+		lim.lost.Add(1)
+		lim.Keep(u)
 		return
 	}
-	c.cancellations.pending.Add(1)
-	c.cancellations.add(cancellation{u, c.clock.Now() + bucket.Instant(delay)})
+	lim.cancellations.pending.Add(1)
+	lim.cancellations.add(cancellation{u, lim.clock.Now() + bucket.Instant(delay)})
 }
 
 // cancelAll makes one attempt for each cancellation that is due.
-func (c *Central) cancelAll(ctx context.Context) {
-	all := c.cancellations.takeAll()
+func (lim *Limiter) cancelAll(ctx context.Context) {
+	all := lim.cancellations.takeAll()
 	var wg sync.WaitGroup
 	for worker := range min(chargeWorkers, len(all)) {
 		wg.Go(func() {
 			for i := worker; i < len(all) && ctx.Err() == nil; i += chargeWorkers {
-				if c.clock.Now() < all[i].due || !c.cancel(ctx, all[i].Unanswered) {
-					c.cancellations.add(all[i])
+				if lim.clock.Now() < all[i].due || !lim.cancel(ctx, all[i].Unanswered) {
+					lim.cancellations.add(all[i])
 				}
 			}
 		})
@@ -79,27 +79,27 @@ func (c *Central) cancelAll(ctx context.Context) {
 }
 
 // cancel reports false if it has to be retried.
-func (c *Central) cancel(ctx context.Context, u *Unanswered) bool {
-	ctx, stop := context.WithTimeout(ctx, c.timeout(requestTimeout))
+func (lim *Limiter) cancel(ctx context.Context, u *Unanswered) bool {
+	ctx, stop := context.WithTimeout(ctx, lim.timeout(requestTimeout))
 	defer stop()
 	id := u.shard.id
-	age := c.clock.Now() - u.sent
-	_, err := c.store.Ask(ctx, &redis.Ask{
+	age := lim.clock.Now() - u.sent
+	_, err := lim.store.Ask(ctx, &redis.Ask{
 		Do: redis.Cancel, Policy: u.limits.policy, ID: id, Limits: u.shard.limits, Costs: u.costs,
-		Op: c.requests.retry(id, u.number), Ago: time.Duration(age),
+		Op: lim.requests.retry(id, u.number), Ago: time.Duration(age),
 	})
 	switch {
 	case err == nil:
-		c.denials.drop(id)
+		lim.denials.drop(id)
 	case age < cancelFor:
 		return false
 	default:
-		c.lost.Add(1)
+		lim.lost.Add(1)
 	}
-	c.requests.end(id, u.number)
-	c.cancellations.pending.Add(-1)
+	lim.requests.end(id, u.number)
+	lim.cancellations.pending.Add(-1)
 	return true
 }
 
 // Lost returns how many unanswered requests may count although they should not.
-func (c *Central) Lost() uint64 { return c.lost.Load() }
+func (lim *Limiter) Lost() uint64 { return lim.lost.Load() }

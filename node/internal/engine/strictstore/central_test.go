@@ -75,8 +75,8 @@ func (s *testStore) calls() int {
 	return n
 }
 
-// run starts a Central, in a synctest bubble.
-func run(t *testing.T) (*Central, *testStore) {
+// run starts a Limiter, in a synctest bubble.
+func run(t *testing.T) (*Limiter, *testStore) {
 	t.Helper()
 	s := new(testStore)
 	c := New(Config{Name: "n1", Store: s, Clock: wallClock{}, Timeout: 8 * time.Millisecond, Logger: slog.New(slog.DiscardHandler)})
@@ -107,7 +107,7 @@ func limitsOf(how policy.Strictness, limits ...bucket.Limit) *Limits {
 func request(cost int64) *Request { return &Request{ID: key, Cost: cost, Timeout: time.Second} }
 
 // decide decides as a node does.
-func decide(t *testing.T, c *Central, l *Limits, r *Request) (res Result) {
+func decide(t *testing.T, c *Limiter, l *Limits, r *Request) (res Result) {
 	t.Helper()
 	if c.Cached(l, r, &res) {
 		return res
@@ -120,7 +120,7 @@ func decide(t *testing.T, c *Central, l *Limits, r *Request) (res Result) {
 }
 
 // unanswered asks a store that does not answer.
-func unanswered(t *testing.T, c *Central, l *Limits, r *Request) *Unanswered {
+func unanswered(t *testing.T, c *Limiter, l *Limits, r *Request) *Unanswered {
 	t.Helper()
 	res, err := c.Decide(t.Context(), l, r)
 	lost, ok := errors.AsType[*Unanswered](err)
@@ -141,7 +141,7 @@ func remaining(t *testing.T, s *testStore, l *Limits) int64 {
 }
 
 // settled checks that nothing is open, after some time.
-func settled(t *testing.T, c *Central) {
+func settled(t *testing.T, c *Limiter) {
 	t.Helper()
 	time.Sleep(3 * time.Second)
 	if st, open := c.Stats(), c.OpenRequests(); !c.IsIdle() || st.Uncharged != 0 || open != 0 {

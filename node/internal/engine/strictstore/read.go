@@ -10,16 +10,16 @@ import (
 
 // Read returns the usage of a key's limits, summed over its shards, and the store's Unix time. It changes
 // nothing. reservations is redis.Ask.Reservations.
-func (c *Central) Read(
+func (lim *Limiter) Read(
 	ctx context.Context, l *Limits, id bucket.ID, reservations bool,
 ) (sums []redis.Reading, at bucket.Instant, err error) {
-	if c.store == nil {
+	if lim.store == nil {
 		return nil, 0, redis.ErrNotDone
 	}
 	sums = make([]redis.Reading, len(l.all))
 	for i := range max(1, len(l.shards)) {
 		s := l.shard(id, i)
-		a, err := c.store.Ask(ctx, &redis.Ask{
+		a, err := lim.store.Ask(ctx, &redis.Ask{
 			Do: redis.Read, Policy: l.policy, ID: s.id, Limits: s.limits, Costs: make([]int64, len(s.limits)),
 			Approximate: l.strictness.Approximate, Reservations: reservations, Hasty: true,
 		})

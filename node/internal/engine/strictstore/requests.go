@@ -58,8 +58,8 @@ func (rs *requests) end(id bucket.ID, number uint64) {
 }
 
 // OpenRequests returns how many requests to the store are in flight or have an unknown outcome.
-func (c *Central) OpenRequests() (n int) {
-	for _, s := range c.requests.open.All() {
+func (lim *Limiter) OpenRequests() (n int) {
+	for _, s := range lim.requests.open.All() {
 		s.Lock()
 		for _, open := range s.ByID {
 			n += len(open)

@@ -43,7 +43,7 @@ const (
 	partial            // it was read, but has missed writes, so it is no copy of another disk
 )
 
-// maxDisks bounds the disks of a mark, which share their room with the partition's bills.
+// maxDisks bounds the disks of a mark, which share their room with the partition's debts.
 const maxDisks = 128
 
 // await adds a disk, unless the mark has it already or is full.
@@ -75,8 +75,8 @@ func (m mark) clone() mark {
 	return m
 }
 
-// A mark is stored among the partition's bills, so that it moves with the partition, also through
-// nodes that do not know marks. It has one bill for itself and one for each disk. The debtor is
+// A mark is stored among the partition's debts, so that it moves with the partition, also through
+// nodes that do not know marks. It has one debt for itself and one for each disk. The debtor is
 // merge.SettingsPrefix and the node. The number has a time, and the flags or the state in its low bits.
 const (
 	interruptedFlag = 1 << iota
@@ -89,9 +89,9 @@ func isPartOfMark(s ownership.Settlement) bool {
 	return strings.HasPrefix(s.Debtor, merge.SettingsPrefix)
 }
 
-// readMark returns the mark among bills. ok is false if there is none.
-func readMark(bills merge.Bills) (m mark, ok bool) {
-	for _, s := range bills {
+// readMark returns the mark among debts. ok is false if there is none.
+func readMark(debts merge.Debts) (m mark, ok bool) {
+	for _, s := range debts {
 		node, isMark := strings.CutPrefix(s.Debtor, merge.SettingsPrefix)
 		if !isMark {
 			continue
@@ -114,21 +114,21 @@ func readMark(bills merge.Bills) (m mark, ok bool) {
 	return m, ok
 }
 
-// withMark returns bills with another mark, or with none if m is nil.
-func withMark(bills merge.Bills, m *mark) merge.Bills {
-	bills = slices.DeleteFunc(slices.Clone(bills), isPartOfMark)
+// withMark returns debts with another mark, or with none if m is nil.
+func withMark(debts merge.Debts, m *mark) merge.Debts {
+	debts = slices.DeleteFunc(slices.Clone(debts), isPartOfMark)
 	if m == nil {
-		return bills
+		return debts
 	}
 	add := func(node string, since millis, flags uint64) {
 		seq := uint64(max(since, 0))<<flagBits | flags
-		bills = append(bills, ownership.Settlement{Debtor: merge.SettingsPrefix + node, Seq: seq})
+		debts = append(debts, ownership.Settlement{Debtor: merge.SettingsPrefix + node, Seq: seq})
 	}
 	add("", m.since, flag(m.interrupted, interruptedFlag)|flag(m.loaded, loadedFlag)|flag(m.scanned, scannedFlag))
 	for _, node := range slices.Sorted(maps.Keys(m.disks)) {
 		add(node, m.disks[node].since, uint64(m.disks[node].state))
 	}
-	return bills
+	return debts
 }
 
 func flag(set bool, value uint64) uint64 {

@@ -95,16 +95,16 @@ func TestProofsAfterRestart(t *testing.T) {
 }
 
 func TestMarkIsStoredBesideBills(t *testing.T) {
-	bills := merge.Bills{{Debtor: "n1", Seq: 3}}
+	debts := merge.Debts{{Debtor: "n1", Seq: 3}}
 	m := mark{since: stopped, interrupted: true, scanned: true, disks: map[string]disk{
 		"a": {awaited, 5}, "b": {read, 0}, "c": {givenUp, stopped}, "d": {volatile, 1}, "e": {partial, 2},
 	}}
-	marked := withMark(bills, &m)
+	marked := withMark(debts, &m)
 	if got, ok := readMark(marked); !ok || !reflect.DeepEqual(got, m) {
 		t.Errorf("read %+v, want %+v", got, m)
 	}
-	if got := withMark(marked, nil); !slices.Equal(got, bills) {
-		t.Errorf("the bills are %v after the mark was removed, want %v", got, bills)
+	if got := withMark(marked, nil); !slices.Equal(got, debts) {
+		t.Errorf("the bills are %v after the mark was removed, want %v", got, debts)
 	}
 }
 

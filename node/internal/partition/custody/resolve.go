@@ -166,7 +166,7 @@ func (t *Tracker) Load(ctx context.Context, parts []int) *Round {
 	all := make(map[int]*pending)
 	t.cfg.Lock.Lock()
 	for _, part := range parts {
-		if m, ok := readMark(t.cfg.Owned[part].Bills); ok && t.machine.Holds(part) {
+		if m, ok := readMark(t.cfg.Owned[part].Debts); ok && t.machine.Holds(part) {
 			all[part] = &pending{claim: t.machine.Known(part), before: m, after: m.clone()}
 		}
 	}
@@ -251,8 +251,8 @@ func (r *Round) Conclude(part int) {
 		return
 	}
 	t, e, p := r.t, &r.e, r.all[part]
-	bills := t.cfg.Owned[part].Bills
-	if m, ok := readMark(bills); !ok || !slices.Equal(withMark(nil, &m), withMark(nil, &p.before)) {
+	debts := t.cfg.Owned[part].Debts
+	if m, ok := readMark(debts); !ok || !slices.Equal(withMark(nil, &m), withMark(nil, &p.before)) {
 		return
 	}
 	read := p.read

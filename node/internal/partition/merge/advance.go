@@ -21,7 +21,7 @@ type state struct {
 	version
 	fromDisk bool
 	batches  []table.Batch
-	bills    Bills
+	debts    Debts
 	history
 }
 
@@ -32,7 +32,7 @@ type round struct {
 	table *table.Table
 	part  int
 	now   bucket.Instant
-	bills []ownership.Settlement // to be applied: those of merged states, and cleared marks
+	debts []ownership.Settlement // to be applied: those of merged states, and cleared marks
 	err   error
 }
 
@@ -69,7 +69,7 @@ func (m *Merger) finish(r *round) {
 		m.cfg.Logger.Warn("usage from before a takeover could not be merged; check the disks, and raise TableBytes "+
 			"(--table-bytes) if the table is full", "partition", part, "error", r.err)
 	}
-	m.applyMarks(part, r.bills)
+	m.applyMarks(part, r.debts)
 	m.store(part, r.history)
 }
 
@@ -96,7 +96,7 @@ func (r *round) answer(i int, answers []answer) {
 			continue
 		}
 		r.err, complete = errors.Join(r.err, err), isPredecessor
-		s := state{version: v, batches: WithWallTimes(a.Memory, a.received), bills: a.Bills, history: h}
+		s := state{version: v, batches: WithWallTimes(a.Memory, a.received), debts: a.Debts, history: h}
 		r.takeRemains(f, s.withoutBranches())
 	}
 	disks := make(map[string][]table.Batch)
@@ -114,14 +114,14 @@ func (r *round) answer(i int, answers []answer) {
 			})
 		}
 		delete(f.Waiting, a.node)
-		r.bills = append(r.bills, f.clearMarks(a.node)...)
+		r.debts = append(r.debts, f.clearMarks(a.node)...)
 	}
 	r.addDisks(f, combine(disks))
 	for _, s := range statesIn(states) {
 		r.takeState(s)
 	}
 	if complete {
-		r.bills = append(r.bills, f.clearMarks(f.Marked...)...)
+		r.debts = append(r.debts, f.clearMarks(f.Marked...)...)
 	}
 }
 
@@ -168,8 +168,8 @@ func (r *round) replace(f *fork, s state) {
 	i := slices.Index(r.forks, f)
 	former := append(slices.Clone(r.forks[:i]), new(*f))
 	s.batches = r.finalState(s.batches)
-	r.since(f).dropBillsMergedBy(s)
-	r.correct(f, r.diff(f, f.included(), s), slices.Concat(s.bills, s.merged.bills()))
+	r.since(f).dropDebtsMergedBy(s)
+	r.correct(f, r.diff(f, f.included(), s), slices.Concat(s.debts, s.merged.debts()))
 	r.merged = r.merged.with(s.merged...)
 	f.base = s.batches
 	f.amended = nil
@@ -177,10 +177,10 @@ func (r *round) replace(f *fork, s state) {
 	f.Known = s.version
 	f.FromDisk = s.fromDisk
 	f.Floor = s.latest
-	r.forks, r.bills = slices.Concat(s.forks, r.forks[i:]), append(r.bills, s.bills...)
+	r.forks, r.debts = slices.Concat(s.forks, r.forks[i:]), append(r.debts, s.debts...)
 	for _, dropped := range former[:i] {
 		if !slices.ContainsFunc(s.forks, dropped.is) {
-			r.bills = append(r.bills, dropped.clearMarks(dropped.Marked...)...)
+			r.debts = append(r.debts, dropped.clearMarks(dropped.Marked...)...)
 		}
 	}
 	// The former bases may be what the forks of s still wait for.
@@ -200,7 +200,7 @@ func (r *round) replace(f *fork, s state) {
 				forks := slices.DeleteFunc(slices.Clone(former[:j]), isLater)
 				r.replace(adopted, state{had.Known, had.FromDisk, had.included(), nil, history{latest: had.Floor, forks: forks}})
 				if had.is(adopted) {
-					r.bills = append(r.bills, adopted.keepWaitingAs(had)...)
+					r.debts = append(r.debts, adopted.keepWaitingAs(had)...)
 				}
 				return
 			}
@@ -292,15 +292,15 @@ func (h history) repeatsSince(f *fork) map[uint64]table.Repeat {
 	return repeats
 }
 
-// correct passes corrections from a fork through all later ones to the partition. bills are those
+// correct passes corrections from a fork through all later ones to the partition. debts are those
 // that the corrections may include.
-func (r *round) correct(from *fork, corrections []table.Correction, bills Bills) {
+func (r *round) correct(from *fork, corrections []table.Correction, debts Debts) {
 	r.pinBranches()
 	for _, f := range r.forks[slices.Index(r.forks, from):] {
 		if f != from {
 			r.amend(f, corrections)
 		}
-		f.filter(corrections, bills)
+		f.filter(corrections, debts)
 	}
 	for _, c := range corrections {
 		r.err = errors.Join(r.err, r.table.Correct(r.part, c, r.now))

@@ -15,7 +15,7 @@ import (
 // state as its base, and takes any newer one, even if that was written after the takeover.
 
 // isMarked reports whether the partition waits for disks.
-func (l *Ledger) isMarked() bool { return slices.ContainsFunc(l.Bills, isAboutSettings) }
+func (l *Ledger) isMarked() bool { return slices.ContainsFunc(l.Debts, isAboutSettings) }
 
 func (h history) anchor() *fork {
 	for _, f := range h.forks {

@@ -14,14 +14,14 @@ func TestDebtorsDoNotEvictMarks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, _ := newOwner(t)
 		m.markIncomplete(0, forkOf(0, false), []string{"b"})
-		bills := &m.cfg.Owned.Ledgers[0].Bills
+		debts := &m.cfg.Owned.Ledgers[0].Debts
 		for i := range maxDebtors + 1 {
-			if !bills.Apply(fmt.Sprint(i), 1) {
+			if !debts.Apply(fmt.Sprint(i), 1) {
 				t.Fatalf("the bill of debtor %d is not charged", i)
 			}
 		}
-		if missing, _ := m.Missing(); len(missing) != 1 || len(*bills) != maxDebtors {
-			t.Errorf("waiting for %v with %d debtors, want b and %d", missing, len(*bills), maxDebtors)
+		if missing, _ := m.Missing(); len(missing) != 1 || len(*debts) != maxDebtors {
+			t.Errorf("waiting for %v with %d debtors, want b and %d", missing, len(*debts), maxDebtors)
 		}
 	})
 }

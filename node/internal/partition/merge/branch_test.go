@@ -280,18 +280,18 @@ func TestStateWithPartOfBranchKeepsTheRest(t *testing.T) {
 	})
 }
 
-// The anchor advances to a state that has merged the partition's branch of 7 tokens, 5 of them from a bill,
+// The anchor advances to a state that has merged the partition's branch of 7 tokens, 5 of them from a debt,
 // and has admitted 30 more.
 func TestBillInMergedBranchCountsOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		x := newBranchFixture(t)
 		own := x.side(493, 500)
 		r := x.newRound(0, own.history)
-		r.addNote(note{noteBill, 4, "c", chargesOf(usageCorrection(5)[0])[0]})
+		r.addNote(note{noteDebt, 4, "c", chargesOf(usageCorrection(5)[0])[0]})
 		s := x.side(530)
 		s.provisional = 0
 		s.merged = branches{r.branchAt(own, 0, false)}
-		s.bills = Bills{{Debtor: "c", Seq: 4}}
+		s.debts = Debts{{Debtor: "c", Seq: 4}}
 		r.takeRemains(r.anchor(), s)
 		r.recordBranches(false)
 		x.wantUsed(530)

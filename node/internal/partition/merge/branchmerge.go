@@ -39,12 +39,12 @@ func (r *round) recordBranches(isUnused bool) {
 	}
 }
 
-// dropBillsMergedBy drops the notes of the bills that s has from a branch of h. recordBranches subtracts
-// such a branch whole, so its bills would be lost if their notes cancelled them too.
-func (h history) dropBillsMergedBy(s state) {
+// dropDebtsMergedBy drops the notes of the debts that s has from a branch of h. recordBranches subtracts
+// such a branch whole, so its debts would be lost if their notes cancelled them too.
+func (h history) dropDebtsMergedBy(s state) {
 	for _, f := range h.forks {
 		if _, isMerged := s.merged.find(f.branchID()); isMerged && f.isBranch() {
-			f.dropBills(s.bills)
+			f.dropDebts(s.debts)
 		}
 	}
 }
@@ -75,9 +75,9 @@ func (r *round) mergeBranches(s state, isFinal bool, resets *resets) {
 			r.mergeBranch(s, f, r.branchAt(s, i, isFinal), resets)
 		}
 	}
-	for _, bill := range s.bills {
-		if isEvictable(bill) { // the marks of another side would close limits here
-			r.bills = append(r.bills, bill)
+	for _, debt := range s.debts {
+		if isEvictable(debt) { // the marks of another side would close limits here
+			r.debts = append(r.debts, debt)
 		}
 	}
 }
@@ -85,10 +85,10 @@ func (r *round) mergeBranches(s state, isFinal bool, resets *resets) {
 // mergeBranch adds b, which fork f of s starts.
 func (r *round) mergeBranch(s state, f *fork, b branch, resets *resets) {
 	d := table.Divergence{Before: b.Before, After: b.After, OwnerLost: true}
-	bill := ownership.Settlement{Debtor: b.bill().Debtor}
+	debt := ownership.Settlement{Debtor: b.debt().Debtor}
 	if known, ok := r.merged.find(b.branchID); ok {
 		d.Before = r.afterRebasing(known, b.Before, s.repeatsSince(f))
-		bill.Seq = known.bill().Seq + 1
+		debt.Seq = known.debt().Seq + 1
 	}
 	corrections, err := r.table.Diff(d, r.now, time.Now())
 	r.err = errors.Join(r.err, err)
@@ -103,13 +103,13 @@ func (r *round) mergeBranch(s state, f *fork, b branch, resets *resets) {
 			}
 		}
 		for _, later := range r.forks[i:] {
-			later.filter(corrections, s.bills)
+			later.filter(corrections, s.debts)
 		}
 	}
 	r.reconcile(d, resets.since(f.Began))
 	for _, c := range corrections {
 		c.Keys = resets.filter(&c, f.Began)
-		r.charge(c, bill)
+		r.charge(c, debt)
 	}
 	r.merged = r.merged.with(b).closed(f.Absorbed...)
 	r.latest = cmp.Or(r.latest, time.Now())
@@ -142,11 +142,11 @@ func (r *round) reconcile(d table.Divergence, resets map[bucket.ID][]uint64) {
 	}
 }
 
-// charge applies a correction. A later merge omits it if the former owner has the bill too.
-func (r *round) charge(c table.Correction, bill ownership.Settlement) {
+// charge applies a correction. A later merge omits it if the former owner has the debt too.
+func (r *round) charge(c table.Correction, debt ownership.Settlement) {
 	r.err = errors.Join(r.err, r.table.Correct(r.part, c, r.now))
 	for _, charged := range chargesOf(c) {
-		r.addNote(note{noteBill, bill.Seq, bill.Debtor, charged})
+		r.addNote(note{noteDebt, debt.Seq, debt.Debtor, charged})
 	}
 }
 

@@ -79,11 +79,11 @@ func (all branches) outline() (versions branches) {
 	return versions
 }
 
-func (all branches) bills() (bills Bills) {
+func (all branches) debts() (debts Debts) {
 	for _, b := range all {
-		bills = append(bills, b.bill())
+		debts = append(debts, b.debt())
 	}
-	return bills
+	return debts
 }
 
 // append encodes the ID and the time. Unless b is final, both states follow, each after its number of batches.
@@ -121,8 +121,8 @@ func readBranch(r *wire.Reader) (b branch) {
 	return b
 }
 
-// bill returns the branch as a bill, for a merge that may have it from the former owner too.
-func (b branch) bill() ownership.Settlement {
+// debt returns the branch as a debt, for a merge that may have it from the former owner too.
+func (b branch) debt() ownership.Settlement {
 	s := ownership.Settlement{Debtor: fmt.Sprint("branch ", b.branchID), Seq: uint64(max(b.AsOf.UnixNano(), 0))}
 	if b.Final {
 		s.Seq = finalSeq

@@ -36,14 +36,14 @@ var (
 type branchCopy struct {
 	Log     []byte
 	Batches []table.Batch
-	Bills   Bills // disks have none
+	Debts   Debts `json:"Bills"` // disks have none
 	AsOf    time.Time
 	Final   bool // as in state.versionAt
 }
 
 func (c branchCopy) state() (state, error) {
 	h, err := (&Log{data: c.Log}).history()
-	return state{version: version{AsOf: c.AsOf}, batches: c.Batches, bills: c.Bills, history: h}, err
+	return state{version: version{AsOf: c.AsOf}, batches: c.Batches, debts: c.Debts, history: h}, err
 }
 
 // A branchOffer describes a copy.
@@ -87,7 +87,7 @@ func (s *branchSync) keep(part int, isFinal bool) {
 	l := m.cfg.Replicas.Ledgers[part].Log.clone()
 	if IsProvisional(l.Label()) {
 		c := branchCopy{
-			Log: l.data, Batches: m.snapshot(m.cfg.Replicas, part), Bills: slices.Clone(m.cfg.Replicas.Ledgers[part].Bills),
+			Log: l.data, Batches: m.snapshot(m.cfg.Replicas, part), Debts: slices.Clone(m.cfg.Replicas.Ledgers[part].Debts),
 			AsOf: m.parts[part].replica.AsOf, Final: isFinal,
 		}
 		s.unsent = append(s.unsent, c.offer(part))

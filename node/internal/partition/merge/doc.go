@@ -8,7 +8,7 @@
 // move buckets between nodes: package partition does, and reports each move to the Merger.
 //
 //	merger.go      the Merger, its environment and its loop
-//	ledger.go      what travels with the buckets of a partition: applied bills, and the log of its forks
+//	ledger.go      what travels with the buckets of a partition: applied debts, and the log of its forks
 //	history.go     the encoding of that log
 //	takeover.go    how a fork begins
 //	disks.go       how the batches of several disks are combined

@@ -61,7 +61,7 @@ func (r *round) adopt(s state) {
 	}
 	r.absorb(f, s.family())
 	s.batches = r.ownUsage(s, f)
-	r.correct(f, r.diff(f, f.base, s), s.merged.bills())
+	r.correct(f, r.diff(f, f.base, s), s.merged.debts())
 	r.merged = r.merged.with(s.merged...)
 	f.base = s.batches
 	f.Known.AsOf = s.AsOf

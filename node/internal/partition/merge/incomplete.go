@@ -16,13 +16,13 @@ import (
 
 // A partition that was recovered from neither its owner nor its replica is incomplete: its limits
 // that fail closed admit nothing. It has one mark for each node that may have its state. Marks are
-// stored among the applied bills, so they move with the partition, also through older releases, and
+// stored among the applied debts, so they move with the partition, also through older releases, and
 // the higher number wins. The debtor is "missing TIME NODE". The number is twice that Unix time of
 // the takeover, in milliseconds, plus one once the mark is cleared.
 
 const (
 	markPrefix = "missing "
-	// maxMarks bounds the marks of one takeover, which share their room with the bills.
+	// maxMarks bounds the marks of one takeover, which share their room with the debts.
 	maxMarks = 16
 )
 
@@ -31,9 +31,9 @@ func (f *fork) mark(node string) ownership.Settlement {
 	return ownership.Settlement{Debtor: fmt.Sprint(markPrefix, began, " ", node), Seq: 2 * uint64(began)}
 }
 
-// parseMark returns the missing node and the time of the takeover. node is "" if s is a bill.
+// parseMark returns the missing node and the time of the takeover. node is "" if s is a debt.
 func parseMark(s ownership.Settlement) (node string, since time.Time, cleared bool) {
-	if rest, ok := strings.CutPrefix(s.Debtor, markPrefix); ok && s.Seq >= 1<<40 { // no bill has such a number
+	if rest, ok := strings.CutPrefix(s.Debtor, markPrefix); ok && s.Seq >= 1<<40 { // no debt has such a number
 		_, node, _ = strings.Cut(rest, " ")
 	}
 	return node, time.UnixMilli(int64(s.Seq / 2)), s.Seq%2 == 1
@@ -64,17 +64,17 @@ func (f *fork) clearMarks(nodes ...string) (marks []ownership.Settlement) {
 	return marks
 }
 
-// applyMarks adds marks and other bills to an owned partition, drops the marks that have expired, and
+// applyMarks adds marks and other debts to an owned partition, drops the marks that have expired, and
 // publishes whether it is incomplete.
 func (m *Merger) applyMarks(part int, marks []ownership.Settlement) {
-	bills := &m.cfg.Owned.Ledgers[part].Bills
+	debts := &m.cfg.Owned.Ledgers[part].Debts
 	for _, mark := range marks {
-		if !isAboutSettings(mark) && bills.Apply(mark.Debtor, mark.Seq) {
+		if !isAboutSettings(mark) && debts.Apply(mark.Debtor, mark.Seq) {
 			m.cfg.Changed(part)
 		}
 	}
 	var latest int64
-	*bills = slices.DeleteFunc(*bills, func(s ownership.Settlement) bool {
+	*debts = slices.DeleteFunc(*debts, func(s ownership.Settlement) bool {
 		node, since, cleared := parseMark(s)
 		if node == "" {
 			return false
@@ -141,7 +141,7 @@ func (m *Merger) withholds(takeover time.Time, g *table.Group) bool {
 func (m *Merger) Missing() (nodes []string, partitions int) {
 	for _, l := range m.cfg.Owned.Ledgers {
 		before := len(nodes)
-		for _, s := range l.Bills {
+		for _, s := range l.Debts {
 			node, since, cleared := parseMark(s)
 			if node != "" && !cleared && !m.hasHealed(since) && !m.abandoned[node].After(since) {
 				nodes = append(nodes, node)
@@ -205,7 +205,7 @@ func (m *Merger) serveAbandon(_ transport.Hello, node string) (bool, error) {
 // clearAllMarks clears the marks for one node in an owned partition, of whichever takeover.
 func (m *Merger) clearAllMarks(part int, node string) {
 	var marks []ownership.Settlement
-	for _, s := range m.cfg.Owned.Ledgers[part].Bills {
+	for _, s := range m.cfg.Owned.Ledgers[part].Debts {
 		if of, _, _ := parseMark(s); of == node {
 			marks = append(marks, ownership.Settlement{Debtor: s.Debtor, Seq: s.Seq | 1})
 		}

@@ -10,23 +10,23 @@ import (
 	"github.com/drossel-dev/drossel/node/ownership"
 )
 
-// A Ledger records which bills and merges the buckets of a partition include. It is replicated,
+// A Ledger records which debts and merges the buckets of a partition include. It is replicated,
 // handed off and persisted with them.
 type Ledger struct {
-	Bills Bills
+	Debts Debts
 	Log   Log
 }
 
-// Bills holds the number of each debtor's last bill that was charged in a partition, so that no
-// bill is charged twice. The most recently charged debtor is last.
-type Bills []ownership.Settlement
+// Debts holds the number of each debtor's last debt that was charged in a partition, so that no
+// debt is charged twice. The most recently charged debtor is last.
+type Debts []ownership.Settlement
 
 // maxDebtors bounds the debtors that are remembered for a partition. A new one replaces the one that was
 // charged longest ago, but spares the marks that keep the partition incomplete.
 const maxDebtors = 256
 
-// Apply records that a bill is charged. It reports false if the bill was charged before.
-func (b *Bills) Apply(debtor string, number uint64) bool {
+// Apply records that a debt is charged. It reports false if the debt was charged before.
+func (b *Debts) Apply(debtor string, number uint64) bool {
 	i := slices.IndexFunc(*b, func(last ownership.Settlement) bool { return last.Debtor == debtor })
 	if i >= 0 {
 		if number <= (*b)[i].Seq {
@@ -46,14 +46,14 @@ const SettingsPrefix = "\x00settings "
 
 func isAboutSettings(s ownership.Settlement) bool { return strings.HasPrefix(s.Debtor, SettingsPrefix) }
 
-// isEvictable reports whether s is a bill or a cleared mark.
+// isEvictable reports whether s is a debt or a cleared mark.
 func isEvictable(s ownership.Settlement) bool {
 	node, _, cleared := parseMark(s)
 	return cleared || (node == "" && !isAboutSettings(s))
 }
 
-// has reports whether a bill was charged.
-func (b Bills) has(debtor string, number uint64) bool {
+// has reports whether a debt was charged.
+func (b Debts) has(debtor string, number uint64) bool {
 	return slices.ContainsFunc(b, func(last ownership.Settlement) bool {
 		return last.Debtor == debtor && number <= last.Seq
 	})

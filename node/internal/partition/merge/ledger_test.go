@@ -13,9 +13,9 @@ import (
 	"github.com/drossel-dev/drossel/node/ownership"
 )
 
-// TestAppliedBills: a bill is charged once, and the debtor that was charged longest ago makes room for another.
+// TestAppliedBills: a debt is charged once, and the debtor that was charged longest ago makes room for another.
 func TestAppliedBills(t *testing.T) {
-	var b Bills
+	var b Debts
 	for i, c := range []struct {
 		debtor string
 		number uint64
@@ -52,7 +52,7 @@ func testHistory(blobBytes int) history {
 	limit := bucket.Limit{Count: 1, Per: time.Hour, Burst: 10}
 	return history{at, []*fork{{
 		Began: at, Waiting: map[string]bool{"a": true}, base: []table.Batch{{Wall: at, Blob: bytes.Repeat([]byte{7}, blobBytes)}},
-		notes: []note{{noteBill, 3, "b", table.Repeat{ID: bucket.ID{Hi: 1, Lo: 2}, Limits: []bucket.Limit{limit}, Costs: []int64{-4}}}},
+		notes: []note{{noteDebt, 3, "b", table.Repeat{ID: bucket.ID{Hi: 1, Lo: 2}, Limits: []bucket.Limit{limit}, Costs: []int64{-4}}}},
 	}}, nil, label{}}
 
 }
@@ -126,16 +126,16 @@ func TestResetKeysLeaveBases(t *testing.T) {
 	}
 }
 
-// TestBillIsMergedOnce: a bill that was sent to both owners is left out of the merge, and only that one.
+// TestBillIsMergedOnce: a debt that was sent to both owners is left out of the merge, and only that one.
 func TestBillIsMergedOnce(t *testing.T) {
 	for _, c := range []struct{ lastThere, want int64 }{{2, 10}, {3, 6}} {
 		f := testHistory(0).forks[0]
-		bill := f.notes[0]
-		bill.Costs[0] = 4
-		missed := []table.Correction{{Limits: bill.Limits, Keys: []table.KeyCorrection{{ID: bill.ID, Costs: []int64{10}}}}}
-		f.filter(missed, Bills{{Debtor: bill.debtor, Seq: uint64(c.lastThere)}})
+		debt := f.notes[0]
+		debt.Costs[0] = 4
+		missed := []table.Correction{{Limits: debt.Limits, Keys: []table.KeyCorrection{{ID: debt.ID, Costs: []int64{10}}}}}
+		f.filter(missed, Debts{{Debtor: debt.debtor, Seq: uint64(c.lastThere)}})
 		if got := missed[0].Keys[0].Costs[0]; got != c.want {
-			t.Errorf("the former owner has charged bill %d, the new one %d: %d is added, want %d", c.lastThere, bill.number, got, c.want)
+			t.Errorf("the former owner has charged bill %d, the new one %d: %d is added, want %d", c.lastThere, debt.number, got, c.want)
 		}
 	}
 }

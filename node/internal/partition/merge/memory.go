@@ -12,12 +12,12 @@ import (
 const (
 	// trimInterval is the time between attempts to free memory, and warnInterval between warnings.
 	trimInterval, warnInterval = time.Second, time.Minute
-	// remainsBytes and billBytes estimate the sizes of remains without their blobs, and of a bill.
-	remainsBytes, billBytes = 256, 64
+	// remainsBytes and debtBytes estimate the sizes of remains without their blobs, and of a debt.
+	remainsBytes, debtBytes = 256, 64
 )
 
 func (r *remains) bytes() int {
-	n := remainsBytes + billBytes*len(r.ledger.Bills) + len(r.ledger.Log.data)
+	n := remainsBytes + debtBytes*len(r.ledger.Debts) + len(r.ledger.Log.data)
 	for _, b := range r.batches {
 		n += len(b.Blob)
 	}

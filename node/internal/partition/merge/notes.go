@@ -28,7 +28,7 @@ type noteKind byte
 
 const (
 	noteRepeat     noteKind = iota // the numbered operation may have been applied before the takeover too
-	noteBill                       // the same of one key of a debtor's bill
+	noteDebt                       // the same of one key of a debtor's debt
 	noteShortfall                  // a refund found less usage than it returns
 	noteReset                      // the key was reset; number is 1 once the bases have no usage of it
 	noteCell                       // the counter of the key whose index is number was deleted or set
@@ -63,14 +63,14 @@ func readNote(r *wire.Reader) (n note) {
 }
 
 // filter removes from corrections what the notes of a fork cancel, and consumes the notes by the same
-// amount. bills are those that the corrections may include.
-func (f *fork) filter(corrections []table.Correction, bills Bills) {
+// amount. debts are those that the corrections may include.
+func (f *fork) filter(corrections []table.Correction, debts Debts) {
 	byKey := make(map[bucket.ID][]*note)
 	var prefixes []*note
 	for i := range f.notes {
 		if n := &f.notes[i]; n.kind == notePrefix {
 			prefixes = append(prefixes, n)
-		} else if n.kind != noteRepeat && (n.kind != noteBill || bills.has(n.debtor, n.number)) {
+		} else if n.kind != noteRepeat && (n.kind != noteDebt || debts.has(n.debtor, n.number)) {
 			byKey[n.ID] = append(byKey[n.ID], n)
 		}
 	}
@@ -92,12 +92,12 @@ func (f *fork) filter(corrections []table.Correction, bills Bills) {
 			return slices.ContainsFunc(prefixes, func(n *note) bool { return k.ID.Hi&n.number == n.ID.Hi })
 		})
 	}
-	f.dropBills(bills)
+	f.dropDebts(debts)
 }
 
-// dropBills drops the notes of some bills.
-func (f *fork) dropBills(bills Bills) {
-	f.notes = slices.DeleteFunc(f.notes, func(n note) bool { return n.kind == noteBill && bills.has(n.debtor, n.number) })
+// dropDebts drops the notes of some debts.
+func (f *fork) dropDebts(debts Debts) {
+	f.notes = slices.DeleteFunc(f.notes, func(n note) bool { return n.kind == noteDebt && debts.has(n.debtor, n.number) })
 }
 
 // note adds a note to the last fork of a partition, if there is one. Only resets may exceed the
@@ -206,20 +206,20 @@ func (m *Merger) NoteRefund(part int, g *table.Group, c *transport.Check) {
 	}
 }
 
-// NoteBill records what a bill has charged, if the former owner may have charged it too: a debtor sends a
-// bill until it is confirmed, and only then the next. The lock is held.
-func (m *Merger) NoteBill(part int, debtor string, number uint64, charged []table.Repeat) {
+// NoteDebt records what a debt has charged, if the former owner may have charged it too: a debtor sends a
+// debt until it is confirmed, and only then the next. The lock is held.
+func (m *Merger) NoteDebt(part int, debtor string, number uint64, charged []table.Repeat) {
 	p := &m.parts[part]
-	if len(m.waits(part)) == 0 || p.billed[debtor] {
+	if len(m.waits(part)) == 0 || p.debtors[debtor] {
 		return
 	}
-	if p.billed == nil || len(p.billed) == maxDebtors {
-		p.billed = make(map[string]bool)
+	if p.debtors == nil || len(p.debtors) == maxDebtors {
+		p.debtors = make(map[string]bool)
 	}
-	p.billed[debtor] = true
+	p.debtors[debtor] = true
 	for _, r := range charged {
 		if slices.ContainsFunc(r.Limits, bucket.Limit.IsDurable) {
-			m.note(part, note{noteBill, number, debtor, r})
+			m.note(part, note{noteDebt, number, debtor, r})
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 // After a network partition that outlasted Heal, one side yields and drops its partitions. The other
 // side has no forks for the partitions that it has owned all along. So the yielding side sends the
 // difference between its last states and the bases of its departures (sides.go). These corrections are
-// numbered like bills. Provisional partitions have branches instead (branch.go).
+// numbered like debts. Provisional partitions have branches instead (branch.go).
 
 const (
 	// maxKeys bounds the keys of one call.
@@ -216,7 +216,7 @@ func (m *Merger) serveCorrect(from transport.Hello, r correctRequest) (bool, err
 		return false, nil
 	}
 	// The partition has this usage from a disk or a replica of the sender's side.
-	if m.cfg.Owned.Ledgers[r.Partition].Bills.has(r.Descent.Debtor, r.Descent.Seq) {
+	if m.cfg.Owned.Ledgers[r.Partition].Debts.has(r.Descent.Debtor, r.Descent.Seq) {
 		return true, nil
 	}
 	// A refund stops at zero, so the sender's usage from before its departure must come first.
@@ -226,7 +226,7 @@ func (m *Merger) serveCorrect(from transport.Hello, r correctRequest) (bool, err
 	c := r.Correction
 	debtor := "merge " + cluster.ProcessName(from.ID, from.Boot)
 	takeover := time.Now().Add(-r.Age)
-	if !m.cfg.Owned.Ledgers[r.Partition].Bills.Apply(debtor, r.Seq) {
+	if !m.cfg.Owned.Ledgers[r.Partition].Debts.Apply(debtor, r.Seq) {
 		return true, nil
 	}
 	if r.Operations != nil {
@@ -247,7 +247,7 @@ func (m *Merger) serveCorrect(from transport.Hello, r correctRequest) (bool, err
 			"if the table is full, raise TableBytes (--table-bytes)",
 			"partition", r.Partition, "error", err)
 	}
-	m.NoteBill(r.Partition, debtor, r.Seq, chargesOf(c))
+	m.NoteDebt(r.Partition, debtor, r.Seq, chargesOf(c))
 	return true, nil
 }
 

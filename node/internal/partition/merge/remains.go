@@ -96,7 +96,7 @@ func (m *Merger) KeepRemains(part int) {
 		return
 	}
 	l := &m.cfg.Replicas.Ledgers[part]
-	r := remains{p.replica, time.Now(), m.snapshot(m.cfg.Replicas, part), Ledger{slices.Clone(l.Bills), l.Log.clone()}}
+	r := remains{p.replica, time.Now(), m.snapshot(m.cfg.Replicas, part), Ledger{slices.Clone(l.Debts), l.Log.clone()}}
 	p.remains = append(p.remains, r)
 	m.grew(r.bytes())
 }
@@ -138,7 +138,7 @@ type reply struct {
 	Copy   ownership.Copy // of Memory; zero if there is nothing newer in memory
 	Age    time.Duration  // of the version
 	Memory []transport.Saved
-	Bills  Bills
+	Debts  Debts `json:"Bills"`
 	Log    []byte
 	Disk   []transport.Saved
 	Sent   time.Time // from which the ages count; older releases leave it zero
@@ -237,7 +237,7 @@ func (m *Merger) serveRemains(_ transport.Hello, queries []query) (replies []rep
 			continue
 		}
 		found := reply{
-			Query: i, Copy: r.Copy, Memory: WithAges(r.batches, now), Bills: r.ledger.Bills, Log: r.ledger.Log.data,
+			Query: i, Copy: r.Copy, Memory: WithAges(r.batches, now), Debts: r.ledger.Debts, Log: r.ledger.Log.data,
 			Sent: now,
 		}
 		if !r.isZero() {

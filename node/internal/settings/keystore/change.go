@@ -44,7 +44,7 @@ const (
 var swapCall = cluster.Call[[]byte, []byte]{Method: transport.SwapEntries, Slow: true}
 
 // Apply is like Set for overrides with names. Each key may appear only once.
-func (l *Limits) Apply(ctx context.Context, changes []Change) []policy.KeyResult {
+func (s *Settings) Apply(ctx context.Context, changes []Change) []policy.KeyResult {
 	var b batch
 	indexes := make([]int, len(changes)) // in b
 	for i := range changes {
@@ -59,12 +59,12 @@ func (l *Limits) Apply(ctx context.Context, changes []Change) []policy.KeyResult
 		if c.Name.Policy == "" {
 			named.Text = ""
 		}
-		b.add(l.nameEntry(named, &c.Name), attached)
+		b.add(s.nameEntry(named, &c.Name), attached)
 		for _, stamp := range c.Stamps {
 			b.add(stamp, attached)
 		}
 	}
-	l.write(ctx, b)
+	s.write(ctx, b)
 	results := make([]policy.KeyResult, len(changes))
 	for i, at := range indexes {
 		results[i] = b.results[at]
@@ -76,11 +76,11 @@ func (l *Limits) Apply(ctx context.Context, changes []Change) []policy.KeyResult
 }
 
 // HasDisk reports whether this node persists overrides.
-func (l *Limits) HasDisk() bool { return l.cfg.Store != nil }
+func (s *Settings) HasDisk() bool { return s.cfg.Store != nil }
 
 // IsDurable reports whether a write is on its owner's disk, and at a replica if there is one.
-func (l *Limits) IsDurable(r policy.KeyResult) bool {
-	return r.Kept && (r.Copied || !l.cfg.Routes.HasCopies())
+func (s *Settings) IsDurable(r policy.KeyResult) bool {
+	return r.Kept && (r.Copied || !s.cfg.Routes.HasCopies())
 }
 
 func appendSwap(b []byte, entries []transport.Entry, conditions []precondition) []byte {
@@ -108,10 +108,10 @@ func decodeSwap(body []byte) (entries []transport.Entry, conditions []preconditi
 	return entries, conditions, err
 }
 
-func (l *Limits) serveSwap(_ transport.Hello, body []byte) ([]byte, error) {
+func (s *Settings) serveSwap(_ transport.Hello, body []byte) ([]byte, error) {
 	entries, conditions, err := decodeSwap(body)
 	if err != nil {
 		return nil, err
 	}
-	return transport.AppendEntryResults(nil, l.setOwned(entries, conditions)), nil
+	return transport.AppendEntryResults(nil, s.setOwned(entries, conditions)), nil
 }

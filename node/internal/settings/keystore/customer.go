@@ -55,9 +55,9 @@ func ReadCustomer(text string) (*policy.Customer, error) {
 }
 
 // ListCustomers returns a page of the records whose IDs start with q.Prefix.
-func (l *Limits) ListCustomers(ctx context.Context, q policy.KeyQuery) (policy.CustomerPage, error) {
+func (s *Settings) ListCustomers(ctx context.Context, q policy.KeyQuery) (policy.CustomerPage, error) {
 	q.Policy = customerSpace
-	names, err := l.List(ctx, q)
+	names, err := s.List(ctx, q)
 	page := policy.CustomerPage{Customers: []policy.Customer{}, Next: names.Next}
 	for _, name := range names.Keys {
 		c, err := ReadCustomer(name.Text)

@@ -18,14 +18,14 @@ type Expired struct {
 }
 
 // Expired returns overrides that are due for Prune: all of them, or at least readBatch.
-func (l *Limits) Expired() (all []Expired) {
-	now := l.cfg.Clock.Now()
-	for part := 0; part < l.cfg.Partitions && len(all) < readBatch; part++ {
-		for _, e := range l.cfg.Owned.Expired(part, now, nil) {
+func (s *Settings) Expired() (all []Expired) {
+	now := s.cfg.Clock.Now()
+	for part := 0; part < s.cfg.Partitions && len(all) < readBatch; part++ {
+		for _, e := range s.cfg.Owned.Expired(part, now, nil) {
 			// A name is written after its override. So if the override is still the same after the
 			// name was read, the name does not belong to a later change.
-			name, _, _ := l.cfg.Owned.EntryOf(part, l.nameID(e.ID))
-			if again, _, _ := l.cfg.Owned.EntryOf(part, e.ID); again == e && l.cfg.Routes.Decides(part, now) {
+			name, _, _ := s.cfg.Owned.EntryOf(part, s.nameID(e.ID))
+			if again, _, _ := s.cfg.Owned.EntryOf(part, e.ID); again == e && s.cfg.Routes.Decides(part, now) {
 				_, key, _ := readName(name.Text)
 				all = append(all, Expired{e, key, name})
 			}
@@ -39,7 +39,7 @@ func (l *Limits) Expired() (all []Expired) {
 //
 // Each gets the next number instead of the time. So it loses against every change that an operator
 // has made since, even one that is only on the disk of a node that is down.
-func (l *Limits) Prune(ctx context.Context, all []Expired, now time.Time, stamps []transport.Entry) (pruned []Expired) {
+func (s *Settings) Prune(ctx context.Context, all []Expired, now time.Time, stamps []transport.Entry) (pruned []Expired) {
 	entries := stamps
 	indexes := make([]int, len(all)) // in entries
 	for i, e := range all {
@@ -54,10 +54,10 @@ func (l *Limits) Prune(ctx context.Context, all []Expired, now time.Time, stamps
 			entries = append(entries, transport.Entry{ID: e.name.ID, Number: e.name.Number + 1})
 		}
 	}
-	ctx, cancel := l.WithTimeout(ctx, ownerTimeout)
+	ctx, cancel := s.WithTimeout(ctx, ownerTimeout)
 	defer cancel()
 	b := newBatch(entries)
-	l.send(ctx, b, b.indexes())
+	s.send(ctx, b, b.indexes())
 	for i, at := range indexes {
 		if at >= 0 && b.results[at].Number == entries[at].Number {
 			pruned = append(pruned, all[i])

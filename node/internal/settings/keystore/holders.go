@@ -20,15 +20,15 @@ type HolderQuery struct {
 // that of an API key. It returns the number of partitions that it has read completely.
 //
 // It allocates nothing for an entry, and locks a partition only to collect its texts.
-func (l *Limits) EachHolder(q HolderQuery, do func(customer, hint string)) (partitions int) {
+func (s *Settings) EachHolder(q HolderQuery, do func(customer, hint string)) (partitions int) {
 	var texts, parts []string
-	for part := range l.cfg.Partitions {
-		_, self := l.cfg.Routes.Owner(part)
-		if !self || !l.cfg.Routes.Decides(part, l.cfg.Clock.Now()) || l.cfg.Custody.Access(part) != ReadWrite {
+	for part := range s.cfg.Partitions {
+		_, self := s.cfg.Routes.Owner(part)
+		if !self || !s.cfg.Routes.Decides(part, s.cfg.Clock.Now()) || s.cfg.Custody.Access(part) != ReadWrite {
 			continue
 		}
 		texts = texts[:0]
-		err := l.cfg.Owned.Entries(part, func(e table.Entry) bool {
+		err := s.cfg.Owned.Entries(part, func(e table.Entry) bool {
 			texts = append(texts, e.Text)
 			return true
 		})

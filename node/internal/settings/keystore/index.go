@@ -26,18 +26,18 @@ type indexRow struct {
 func compareRows(a, b indexRow) int { return cmp.Compare(a.hash, b.hash) }
 
 // candidates calls do for the entries that may match r, until it returns false.
-func (l *Limits) candidates(r *listRequest, do func(table.Entry) bool) error {
+func (s *Settings) candidates(r *listRequest, do func(table.Entry) bool) error {
 	if len(r.Part) == 0 {
-		return l.cfg.Owned.Entries(r.Partition, do)
+		return s.cfg.Owned.Entries(r.Partition, do)
 	}
-	index, err := l.indexOf(r.Partition)
+	index, err := s.indexOf(r.Partition)
 	if err != nil {
 		return err
 	}
 	hash := xxhash.Sum64(r.Part)
 	i, _ := slices.BinarySearchFunc(index.rows, indexRow{hash: hash}, compareRows)
 	for ; i < len(index.rows) && index.rows[i].hash == hash; i++ {
-		e, _, err := l.cfg.Owned.EntryOf(r.Partition, index.rows[i].name)
+		e, _, err := s.cfg.Owned.EntryOf(r.Partition, index.rows[i].name)
 		if err != nil || e.Text != "" && !do(e) {
 			return err
 		}
@@ -45,13 +45,13 @@ func (l *Limits) candidates(r *listRequest, do func(table.Entry) bool) error {
 	return nil
 }
 
-func (l *Limits) indexOf(partition int) (*partIndex, error) {
-	stamp, _ := l.cfg.Owned.NameChanges(partition, 0)
-	if cached, ok := l.indexes.Load(partition); ok && stamp != 0 && cached.(*partIndex).stamp == stamp {
+func (s *Settings) indexOf(partition int) (*partIndex, error) {
+	stamp, _ := s.cfg.Owned.NameChanges(partition, 0)
+	if cached, ok := s.indexes.Load(partition); ok && stamp != 0 && cached.(*partIndex).stamp == stamp {
 		return cached.(*partIndex), nil
 	}
 	var names []table.Entry // decoded later, because Entries locks the partition
-	err := l.cfg.Owned.Entries(partition, func(e table.Entry) bool {
+	err := s.cfg.Owned.Entries(partition, func(e table.Entry) bool {
 		if strings.HasPrefix(e.Text, table.NameMark) && spaceOf(e.Text) != customerSpace {
 			names = append(names, e)
 		}
@@ -73,6 +73,6 @@ func (l *Limits) indexOf(partition int) (*partIndex, error) {
 		}
 	}
 	slices.SortFunc(index.rows, compareRows)
-	l.indexes.Store(partition, index)
+	s.indexes.Store(partition, index)
 	return index, nil
 }

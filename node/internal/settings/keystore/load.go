@@ -25,17 +25,17 @@ type loadRequest struct {
 
 // Load reads the entries of some partitions from the disk of a node, which may be this one, and
 // passes them to put in pages.
-func (l *Limits) Load(ctx context.Context, node string, parts []int, put func(part int, entries []table.Entry)) error {
+func (s *Settings) Load(ctx context.Context, node string, parts []int, put func(part int, entries []table.Entry)) error {
 	r := loadRequest{Partitions: parts}
 	for ctx.Err() == nil {
-		page, err := l.loadPage(ctx, node, r)
+		page, err := s.loadPage(ctx, node, r)
 		if err != nil || len(page) == 0 {
 			return err
 		}
 		r.After = page[0].ID
 		byPartition := make(map[int][]table.Entry)
 		for _, e := range page[1:] {
-			part := l.cfg.Partition(e.ID)
+			part := s.cfg.Partition(e.ID)
 			byPartition[part] = append(byPartition[part], table.Entry(e))
 		}
 		for _, part := range parts {
@@ -47,37 +47,37 @@ func (l *Limits) Load(ctx context.Context, node string, parts []int, put func(pa
 	return ctx.Err()
 }
 
-func (l *Limits) loadPage(ctx context.Context, node string, r loadRequest) ([]transport.Entry, error) {
-	if node == l.cfg.Name {
-		return l.readPage(r)
+func (s *Settings) loadPage(ctx context.Context, node string, r loadRequest) ([]transport.Entry, error) {
+	if node == s.cfg.Name {
+		return s.readPage(r)
 	}
-	ctx, cancel := l.WithTimeout(ctx, loadPageTimeout)
+	ctx, cancel := s.WithTimeout(ctx, loadPageTimeout)
 	defer cancel()
-	reply, err := loadCall.Ask(ctx, l.cfg.Peers, node, r)
+	reply, err := loadCall.Ask(ctx, s.cfg.Peers, node, r)
 	if err != nil {
 		return nil, err
 	}
 	return transport.DecodeEntries(reply)
 }
 
-func (l *Limits) serveLoad(_ transport.Hello, r loadRequest) ([]byte, error) {
-	page, err := l.readPage(r)
+func (s *Settings) serveLoad(_ transport.Hello, r loadRequest) ([]byte, error) {
+	page, err := s.readPage(r)
 	return transport.AppendEntries(nil, page), err
 }
 
 // readPage returns the entries of a reply to loadCall.
-func (l *Limits) readPage(r loadRequest) ([]transport.Entry, error) {
+func (s *Settings) readPage(r loadRequest) ([]transport.Entry, error) {
 	wanted := make(partitionSet, len(r.Partitions))
 	for _, part := range r.Partitions {
 		wanted[part] = true
 	}
-	entries, err := l.readEntries(r.After, func(id bucket.ID) bool { return wanted[l.cfg.Partition(id)] })
+	entries, err := s.readEntries(r.After, func(id bucket.ID) bool { return wanted[s.cfg.Partition(id)] })
 	if err != nil || len(entries) == 0 {
 		return nil, err
 	}
 	page := []transport.Entry{{ID: entries[len(entries)-1].ID}}
 	for _, e := range entries {
-		if wanted[l.cfg.Partition(e.ID)] {
+		if wanted[s.cfg.Partition(e.ID)] {
 			page = append(page, transport.Entry(e))
 		}
 	}
@@ -90,9 +90,9 @@ type filteringStore interface {
 }
 
 // readEntries reads the next batch from disk. It may include entries that are not wanted.
-func (l *Limits) readEntries(after bucket.ID, wanted func(bucket.ID) bool) ([]table.Entry, error) {
-	if s, ok := l.source.(filteringStore); ok {
-		return s.EntriesWhere(after, readBatch, wanted)
+func (s *Settings) readEntries(after bucket.ID, wanted func(bucket.ID) bool) ([]table.Entry, error) {
+	if filtering, ok := s.source.(filteringStore); ok {
+		return filtering.EntriesWhere(after, readBatch, wanted)
 	}
-	return l.source.Entries(after, readBatch)
+	return s.source.Entries(after, readBatch)
 }

@@ -22,21 +22,21 @@ func isCombined(merged, a, b table.Entry) bool { return merged.Number > max(a.Nu
 
 // mergeOwned merges a stored entry with the one in an owned partition, and returns the entry to put there.
 // The caller holds numbering.
-func (l *Limits) mergeOwned(part int, e table.Entry) table.Entry {
-	current := l.cfg.Owned.StoredEntry(part, e.ID)
+func (s *Settings) mergeOwned(part int, e table.Entry) table.Entry {
+	current := s.cfg.Owned.StoredEntry(part, e.ID)
 	merged := Merge(current, e)
-	l.merges.note(merged, current, e)
+	s.merges.note(merged, current, e)
 	return merged
 }
 
 // Put merges loaded entries into an owned partition, which may be closed. If saved is set, they are on this
 // node's disk.
-func (l *Limits) Put(part int, entries []table.Entry, saved bool) {
-	l.numbering.Lock()
-	defer l.numbering.Unlock()
+func (s *Settings) Put(part int, entries []table.Entry, saved bool) {
+	s.numbering.Lock()
+	defer s.numbering.Unlock()
 	for _, e := range entries {
-		merged := l.mergeOwned(part, e)
-		l.cfg.Owned.LoadEntries(part, []table.Entry{merged}, saved && merged == e)
+		merged := s.mergeOwned(part, e)
+		s.cfg.Owned.LoadEntries(part, []table.Entry{merged}, saved && merged == e)
 	}
 }
 
@@ -84,16 +84,16 @@ func storedOf(s Store, entries []table.Entry) (stored []table.Entry, err error) 
 
 // keep writes entries with distinct IDs to disk. The disk may have the only copy of an independent version,
 // which it has not offered yet.
-func (l *Limits) keep(entries []table.Entry) error {
-	if !l.cfg.Merges() {
-		return l.cfg.Store.KeepEntries(entries)
+func (s *Settings) keep(entries []table.Entry) error {
+	if !s.cfg.Merges() {
+		return s.cfg.Store.KeepEntries(entries)
 	}
 	slices.SortFunc(entries, func(a, b table.Entry) int { return compareIDs(a.ID, b.ID) })
-	onDisk, err := storedOf(l.cfg.Store, entries)
+	onDisk, err := storedOf(s.cfg.Store, entries)
 	if err != nil {
 		return err
 	}
-	isOutdated := sync.OnceValue(func() bool { return l.cfg.Custody.IsOutdated(context.Background()) })
+	isOutdated := sync.OnceValue(func() bool { return s.cfg.Custody.IsOutdated(context.Background()) })
 	changed := entries[:0]
 	for i, e := range entries {
 		stored := onDisk[i]
@@ -103,13 +103,13 @@ func (l *Limits) keep(entries []table.Entry) error {
 		merged := Merge(stored, e)
 		// An old entry of an outdated disk may have been deleted before e was created.
 		if isCombined(merged, stored, e) && !(isOld(stored) && isOutdated()) {
-			l.merges.note(merged, stored, e)
-			defer l.Offer(l.cfg.Partition(e.ID))
+			s.merges.note(merged, stored, e)
+			defer s.Offer(s.cfg.Partition(e.ID))
 			e = merged
 		}
 		changed = append(changed, e)
 	}
-	return l.cfg.Store.KeepEntries(changed)
+	return s.cfg.Store.KeepEntries(changed)
 }
 
 // A mergeLog collects merges until they are audited, which may wait for the disk.
@@ -153,27 +153,27 @@ type Merged struct {
 }
 
 // ReportMerges passes this node's merges to report, until ctx ends.
-func (l *Limits) ReportMerges(ctx context.Context, report func([]Merged)) {
+func (s *Settings) ReportMerges(ctx context.Context, report func([]Merged)) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-l.merges.due:
+		case <-s.merges.due:
 		}
 		clock.Sleep(ctx, saveInterval) // for the rest of the batch, and its names
-		l.merges.mu.Lock()
-		entries := l.merges.merged
-		l.merges.merged = nil
-		l.merges.mu.Unlock()
+		s.merges.mu.Lock()
+		entries := s.merges.merged
+		s.merges.merged = nil
+		s.merges.mu.Unlock()
 		all := make([]Merged, len(entries))
 		for i, e := range entries {
-			all[i] = l.describe(e)
+			all[i] = s.describe(e)
 		}
 		report(all)
 	}
 }
 
-func (l *Limits) describe(e table.Entry) Merged {
+func (s *Settings) describe(e table.Entry) Merged {
 	m := Merged{Removed: e.Number == 0}
 	switch text := lineage.Text(e.Text); spaceOf(text) {
 	case customerSpace:
@@ -181,8 +181,8 @@ func (l *Limits) describe(e table.Entry) Merged {
 	case apiKeySpace:
 		m.APIKey, _ = ReadAPIKey(text)
 	case "":
-		part, id := l.cfg.Partition(e.ID), l.nameID(e.ID)
-		name := cmp.Or(l.cfg.Owned.StoredEntry(part, id).Text, l.cfg.Copies.StoredEntry(part, id).Text)
+		part, id := s.cfg.Partition(e.ID), s.nameID(e.ID)
+		name := cmp.Or(s.cfg.Owned.StoredEntry(part, id).Text, s.cfg.Copies.StoredEntry(part, id).Text)
 		_, m.Key, _ = readName(lineage.Text(name))
 		m.Key.Text = text
 	}

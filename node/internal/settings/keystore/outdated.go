@@ -39,7 +39,7 @@ func splitOld(entries []table.Entry) (old, others []table.Entry) {
 
 // compare compares old entries with their owners'. It returns those that are to be removed from the disk,
 // and adds the partitions that have to be tried again to failed.
-func (l *Limits) compare(ctx context.Context, entries []table.Entry, failed partitionSet) (obsolete []table.Entry) {
+func (s *Settings) compare(ctx context.Context, entries []table.Entry, failed partitionSet) (obsolete []table.Entry) {
 	if len(entries) == 0 {
 		return nil
 	}
@@ -47,23 +47,23 @@ func (l *Limits) compare(ctx context.Context, entries []table.Entry, failed part
 	for i, e := range entries {
 		ids[i] = e.ID
 	}
-	ctx, cancel := l.WithTimeout(ctx, offerTimeout)
+	ctx, cancel := s.WithTimeout(ctx, offerTimeout)
 	defer cancel()
-	current := l.GetAll(ctx, ids)
+	current := s.GetAll(ctx, ids)
 	var deleted []table.Entry
 	for _, e := range entries {
 		switch now, answered := current[e.ID]; {
 		case !answered:
-			failed[l.cfg.Partition(e.ID)] = true
+			failed[s.cfg.Partition(e.ID)] = true
 		case now.Number > e.Number:
 			obsolete = append(obsolete, e)
 		case now.Number < e.Number:
 			deleted = append(deleted, e)
 		}
 	}
-	if len(deleted) > 0 && !l.archive() {
+	if len(deleted) > 0 && !s.archive() {
 		for _, e := range deleted {
-			failed[l.cfg.Partition(e.ID)] = true
+			failed[s.cfg.Partition(e.ID)] = true
 		}
 		return obsolete
 	}
@@ -72,21 +72,21 @@ func (l *Limits) compare(ctx context.Context, entries []table.Entry, failed part
 
 // archive copies the disk before the first entry is removed from it, and says so. It reports whether
 // entries may be removed.
-func (l *Limits) archive() bool {
-	if l.offers.archived {
+func (s *Settings) archive() bool {
+	if s.offers.archived {
 		return true
 	}
 	const problem = "this node's disk was away for longer than deletions are remembered, and has overrides, API keys " +
 		"or customer records that the cluster no longer has; they are ignored"
-	s, ok := l.cfg.Store.(archivingStore)
+	archiver, ok := s.cfg.Store.(archivingStore)
 	if !ok {
-		l.cfg.Logger.Warn(problem + ", and no action is needed")
-	} else if path, err := s.Archive(); err == nil {
-		l.cfg.Logger.Warn(problem+"; delete the copy of the old database when you do not need it", "copy", path)
+		s.cfg.Logger.Warn(problem + ", and no action is needed")
+	} else if path, err := archiver.Archive(); err == nil {
+		s.cfg.Logger.Warn(problem+"; delete the copy of the old database when you do not need it", "copy", path)
 	} else {
-		l.cfg.Logger.Error(problem+", but no copy of them can be made; free some space on the disk", "error", err)
+		s.cfg.Logger.Error(problem+", but no copy of them can be made; free some space on the disk", "error", err)
 		return false
 	}
-	l.offers.archived = true
+	s.offers.archived = true
 	return true
 }

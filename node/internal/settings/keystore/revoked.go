@@ -19,13 +19,13 @@ const revokedSpace = " revoked_keys"
 
 // RevokedEntry returns the entry that remembers k, whose own entry was id. k.ExpiresAt is when the key
 // stopped working, and k.CreatedAt when its tier may last have changed.
-func (l *Limits) RevokedEntry(id bucket.ID, k *policy.APIKey) transport.Entry {
-	return keyEntry(revokedSpace, l.nameID(id), k)
+func (s *Settings) RevokedEntry(id bucket.ID, k *policy.APIKey) transport.Entry {
+	return keyEntry(revokedSpace, s.nameID(id), k)
 }
 
 // RevokedKey returns what RevokedEntry has stored for id, or nil.
-func (l *Limits) RevokedKey(ctx context.Context, id bucket.ID) (*policy.APIKey, error) {
-	e, _, err := l.Find(ctx, l.nameID(id))
+func (s *Settings) RevokedKey(ctx context.Context, id bucket.ID) (*policy.APIKey, error) {
+	e, _, err := s.Find(ctx, s.nameID(id))
 	if err != nil || e.Text == "" {
 		return nil, err
 	}
@@ -33,16 +33,16 @@ func (l *Limits) RevokedKey(ctx context.Context, id bucket.ID) (*policy.APIKey, 
 }
 
 // ForgetRevoked removes what is remembered of the revoked keys of a user or a tenant.
-func (l *Limits) ForgetRevoked(ctx context.Context, attribute, name string, idOf func(policy.KeyHash) bucket.ID) error {
-	keys, err := l.keysOf(ctx, revokedSpace, attribute, name)
+func (s *Settings) ForgetRevoked(ctx context.Context, attribute, name string, idOf func(policy.KeyHash) bucket.ID) error {
+	keys, err := s.keysOf(ctx, revokedSpace, attribute, name)
 	if err != nil || len(keys) == 0 {
 		return err
 	}
 	removals := make([]transport.Entry, len(keys))
 	for i := range keys {
-		removals[i].ID = l.nameID(idOf(keys[i].Hash))
+		removals[i].ID = s.nameID(idOf(keys[i].Hash))
 	}
-	for _, r := range l.Set(ctx, removals) {
+	for _, r := range s.Set(ctx, removals) {
 		if r.Err != nil {
 			return r.Err
 		}
@@ -52,10 +52,10 @@ func (l *Limits) ForgetRevoked(ctx context.Context, attribute, name string, idOf
 
 // PruneRevoked removes this node's entries of keys that stopped working before the given time. The next
 // call repeats what fails.
-func (l *Limits) PruneRevoked(ctx context.Context, before time.Time) {
+func (s *Settings) PruneRevoked(ctx context.Context, before time.Time) {
 	var removals []transport.Entry
-	for part := range l.cfg.Partitions {
-		_ = l.cfg.Owned.Entries(part, func(e table.Entry) bool { // fails for the partitions of other nodes
+	for part := range s.cfg.Partitions {
+		_ = s.cfg.Owned.Entries(part, func(e table.Entry) bool { // fails for the partitions of other nodes
 			if !strings.HasPrefix(e.Text, table.NameMark) || spaceOf(e.Text) != revokedSpace {
 				return true
 			}
@@ -66,6 +66,6 @@ func (l *Limits) PruneRevoked(ctx context.Context, before time.Time) {
 		})
 	}
 	for some := range slices.Chunk(removals, readBatch) {
-		l.Set(ctx, some)
+		s.Set(ctx, some)
 	}
 }

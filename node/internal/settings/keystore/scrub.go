@@ -4,13 +4,13 @@ import "errors"
 
 // Scrub writes pending removals to disk. If the store can, it then overwrites all that it has deleted,
 // which includes audit records.
-func (l *Limits) Scrub() error {
-	s, ok := l.cfg.Store.(interface{ Scrub() error })
+func (s *Settings) Scrub() error {
+	scrubber, ok := s.cfg.Store.(interface{ Scrub() error })
 	if !ok {
 		return nil
 	}
-	if !l.Save() {
+	if !s.Save() {
 		return errors.New("the removal is not on this node's disk: check its free space and its health")
 	}
-	return s.Scrub()
+	return scrubber.Scrub()
 }

@@ -27,7 +27,7 @@ const partitions = 4
 
 func partition(id bucket.ID) int { return int(id.Hi % partitions) }
 
-// network connects Limits that call each other directly, and assigns the partitions.
+// network connects Settings that call each other directly, and assigns the partitions.
 type network struct {
 	mu      sync.Mutex
 	owners  [partitions]string
@@ -39,8 +39,8 @@ type network struct {
 // node is one of them, with its disk.
 type node struct {
 	*network
-	*Limits
-	cluster.Peers // nil: Limits use only Call
+	*Settings
+	cluster.Peers // nil: Settings use only Call
 
 	name string
 	disk map[bucket.ID]table.Entry
@@ -155,7 +155,7 @@ func newCluster(t *testing.T, names ...string) (nodes []*node) {
 			}
 			tables[i].SaveEntries()
 		}
-		n.Limits = New(Config{
+		n.Settings = New(Config{
 			Name: name, Logger: slog.New(slog.DiscardHandler), Clock: n, Partitions: partitions, Partition: partition,
 			Owned: tables[0], Copies: tables[1], Routes: n, Peers: n, Mux: new(cluster.Mux), Store: n,
 			Custody: knownSettings{copies: len(names) > 1},

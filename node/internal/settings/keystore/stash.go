@@ -20,20 +20,20 @@ type stash struct {
 
 // Stash copies the entries of this node's tables into its stash, and offers them to their owners. It does
 // nothing if the node has a disk.
-func (l *Limits) Stash() {
-	if l.HasDisk() {
+func (s *Settings) Stash() {
+	if s.HasDisk() {
 		return
 	}
-	for part := range l.cfg.Partitions {
-		l.Offer(part)
+	for part := range s.cfg.Partitions {
+		s.Offer(part)
 	}
 }
 
 // stashPartition copies the entries of a partition into the stash.
-func (l *Limits) stashPartition(part int) {
-	entries := l.cfg.Owned.AppendEntries(nil, part)
-	entries = l.cfg.Copies.AppendEntries(entries, part)
-	_ = l.source.KeepEntries(entries) // a stash does not fail
+func (s *Settings) stashPartition(part int) {
+	entries := s.cfg.Owned.AppendEntries(nil, part)
+	entries = s.cfg.Copies.AppendEntries(entries, part)
+	_ = s.source.KeepEntries(entries) // a stash does not fail
 }
 
 func (s *stash) KeepEntries(entries []table.Entry) error {

@@ -24,7 +24,7 @@ var (
 // Update replaces the text of each entry with what edit returns for its index and its current text. If
 // another writer comes first, edit is called again, so no change is lost. Changes of one ID apply in
 // order. An error of edit becomes that entry's result.
-func (l *Limits) Update(
+func (s *Settings) Update(
 	ctx context.Context, ids []bucket.ID, edit func(i int, text string) (string, error),
 ) []policy.KeyResult {
 	results := make([]policy.KeyResult, len(ids))
@@ -42,7 +42,7 @@ func (l *Limits) Update(
 				round = append(round, ids[i])
 			}
 		}
-		current := l.GetAll(ctx, round)
+		current := s.GetAll(ctx, round)
 		var b batch
 		for _, id := range round {
 			if was, ok := current[id]; !ok {
@@ -53,7 +53,7 @@ func (l *Limits) Update(
 				b.add(transport.Entry{ID: id, Text: text}, hasNumber+precondition(was.Number))
 			}
 		}
-		l.write(ctx, b)
+		s.write(ctx, b)
 		for j, r := range b.results {
 			if e := b.overrides[j]; !errors.Is(r.Err, ErrConflict) {
 				r.Unchanged = r.Err == nil && e.Text == current[e.ID].Text

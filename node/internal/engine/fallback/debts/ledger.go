@@ -19,7 +19,7 @@ const (
 	chargeInterval  = 200 * time.Millisecond
 	hurriedInterval = 2 * time.Millisecond
 	chargeTimeout   = time.Second
-	// maxRefused ends a round of bills to one owner. A full table may refuse all of them for long.
+	// maxRefused ends a round of reports to one owner. A full table may refuse all of them for long.
 	maxRefused = 64
 )
 
@@ -40,8 +40,8 @@ type Ledger struct {
 // not start over.
 type account struct {
 	pending map[debtor]*debt
-	// bill is sent until the owner confirms it. It does not grow meanwhile, so seq makes it idempotent.
-	bill []*debt
+	// sent is reported until the owner confirms it. It does not grow meanwhile, so seq makes it idempotent.
+	sent []*debt
 	seq  uint64
 }
 
@@ -52,7 +52,7 @@ type debtor struct {
 
 type debt struct {
 	debtor
-	tokens   []int64   // of each limit; replaced, not modified, once the debt is on a bill
+	tokens   []int64   // of each limit; replaced, not modified, once the debt is on a report
 	admitted time.Time // when the last of them were
 }
 
@@ -66,10 +66,10 @@ func New(cl *cluster.Cluster) *Ledger {
 	return &Ledger{cl: cl, wake: make(clock.Wake, 1), byPartition: make(map[int]*account)}
 }
 
-// A SendFunc delivers a bill to a node, which may be this one, and reports whether it was charged.
+// A SendFunc delivers a report to a node, which may be this one, and reports whether it was charged.
 type SendFunc func(ctx context.Context, node string, b *transport.Bill) bool
 
-// Collect registers the goroutine that sends bills to the owners. Call it before Add.
+// Collect registers the goroutine that sends reports to the owners. Call it before Add.
 func (l *Ledger) Collect(send SendFunc) {
 	l.send = send
 	l.cl.Go(func(ctx context.Context) {
@@ -84,7 +84,7 @@ func (l *Ledger) Collect(send SendFunc) {
 	})
 }
 
-// chargeAll sends bills until no debt is left. It hurries when routes change: a new owner's buckets have refilled
+// chargeAll sends reports until no debt is left. It hurries when routes change: a new owner's buckets have refilled
 // while the fallbacks decided, and it admits those tokens a second time until it is charged.
 func (l *Ledger) chargeAll(ctx context.Context) {
 	changed := l.cl.Changed()
@@ -102,7 +102,7 @@ func (l *Ledger) chargeAll(ctx context.Context) {
 		sent := make(chan struct{})
 		go func() {
 			defer close(sent)
-			l.sendBills(round)
+			l.sendReports(round)
 		}()
 		select {
 		case <-sent:
@@ -165,10 +165,10 @@ func (a *account) has(of debtor) bool {
 	if a == nil {
 		return false
 	}
-	return a.pending[of] != nil || slices.ContainsFunc(a.bill, func(d *debt) bool { return d.debtor == of })
+	return a.pending[of] != nil || slices.ContainsFunc(a.sent, func(d *debt) bool { return d.debtor == of })
 }
 
-// flushRetry is how soon Flush sends a refused bill again.
+// flushRetry is how soon Flush sends a refused report again.
 const flushRetry = 10 * time.Millisecond
 
 // Flush has the owner charge a debt that Owes has reported, by a deadline on the timer clock. A refund needs
@@ -177,7 +177,7 @@ func (l *Ledger) Flush(ctx context.Context, partition int, id bucket.ID, g *tabl
 	ctx, cancel := context.WithTimeout(ctx, until-l.cl.Elapsed())
 	defer cancel()
 	for {
-		b, owes := l.billFor(partition, debtor{id, g})
+		b, owes := l.reportFor(partition, debtor{id, g})
 		if !owes {
 			return true
 		}
@@ -196,18 +196,18 @@ func (l *Ledger) Flush(ctx context.Context, partition int, id bucket.ID, g *tabl
 	}
 }
 
-// billFor returns the next bill of a partition, and reports whether a bucket has a debt there.
-func (l *Ledger) billFor(partition int, of debtor) (b transport.Bill, owes bool) {
+// reportFor returns the next report of a partition, and reports whether a bucket has a debt there.
+func (l *Ledger) reportFor(partition int, of debtor) (b transport.Bill, owes bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	a := l.byPartition[partition]
 	if !a.has(of) {
 		return b, false
 	}
-	return a.nextBill(partition, l.cl.TimeOfDay()), true
+	return a.nextReport(partition, l.cl.TimeOfDay()), true
 }
 
-// Forgive drops the debts of a bucket's limits with a tag, which may be bucket.AllLimits. A bill in flight
+// Forgive drops the debts of a bucket's limits with a tag, which may be bucket.AllLimits. A report in flight
 // keeps its sequence number and its buckets, and charges nothing for these limits.
 func (l *Ledger) Forgive(partition int, id bucket.ID, tag uint64) {
 	l.mu.Lock()
@@ -226,7 +226,7 @@ func (l *Ledger) Forgive(partition int, id bucket.ID, tag uint64) {
 			l.open.Add(-1)
 		}
 	}
-	for _, d := range a.bill {
+	for _, d := range a.sent {
 		if d.id == id {
 			d.tokens = bucket.AfterReset(d.group.Limits(), d.tokens, tag) // the old slice may be being sent
 		}
@@ -243,23 +243,23 @@ type Stats struct {
 // Stats returns the current counts.
 func (l *Ledger) Stats() Stats { return Stats{int(l.open.Load()), l.charged.Load(), l.dropped.Load()} }
 
-// sendBills sends the bills in random order, to all owners concurrently.
-func (l *Ledger) sendBills(ctx context.Context) {
+// sendReports sends the reports in random order, to all owners concurrently.
+func (l *Ledger) sendReports(ctx context.Context) {
 	v := l.cl.View()
 	byOwner := make(map[string][]transport.Bill)
-	for _, b := range l.bills() {
+	for _, b := range l.reports() {
 		if owner := v.Owner(b.Partition); owner >= 0 {
 			byOwner[v.Names[owner]] = append(byOwner[v.Names[owner]], b)
 		}
 	}
 	var wg sync.WaitGroup
-	for owner, bills := range byOwner {
+	for owner, reports := range byOwner {
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(ctx, chargeTimeout+l.cl.Slack())
 			defer cancel()
-			for i, refused := 0, 0; i < len(bills) && refused < maxRefused && ctx.Err() == nil; i++ {
-				if l.send(ctx, owner, &bills[i]) {
-					l.confirm(bills[i].Partition, bills[i].Seq)
+			for i, refused := 0, 0; i < len(reports) && refused < maxRefused && ctx.Err() == nil; i++ {
+				if l.send(ctx, owner, &reports[i]) {
+					l.confirm(reports[i].Partition, reports[i].Seq)
 				} else {
 					refused++
 				}
@@ -269,49 +269,49 @@ func (l *Ledger) sendBills(ctx context.Context) {
 	wg.Wait()
 }
 
-// bills returns the next bill of each partition with debts.
-func (l *Ledger) bills() (all []transport.Bill) {
+// reports returns the next report of each partition with debts.
+func (l *Ledger) reports() (all []transport.Bill) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := l.cl.TimeOfDay()
 	for partition, a := range l.byPartition {
-		if len(a.bill) > 0 || len(a.pending) > 0 {
-			all = append(all, a.nextBill(partition, now))
+		if len(a.sent) > 0 || len(a.pending) > 0 {
+			all = append(all, a.nextReport(partition, now))
 		}
 	}
 	return all
 }
 
-// nextBill returns the unconfirmed bill, or else a new one.
-func (a *account) nextBill(partition int, now time.Time) transport.Bill {
-	if len(a.bill) == 0 {
+// nextReport returns the unconfirmed report, or else a new one.
+func (a *account) nextReport(partition int, now time.Time) transport.Bill {
+	if len(a.sent) == 0 {
 		a.seq++
 		for _, d := range a.pending {
-			if len(a.bill) == transport.MaxDebts {
+			if len(a.sent) == transport.MaxDebts {
 				break
 			}
-			a.bill = append(a.bill, d)
+			a.sent = append(a.sent, d)
 			delete(a.pending, d.debtor)
 		}
 	}
-	bill := transport.Bill{Partition: partition, Seq: a.seq}
+	report := transport.Bill{Partition: partition, Seq: a.seq}
 	refs := make(map[*table.Group]uint32)
-	for _, d := range a.bill {
+	for _, d := range a.sent {
 		d.expire(now)
 		ref, ok := refs[d.group]
 		if !ok {
 			ref = uint32(len(refs))
 			refs[d.group] = ref
-			bill.Limits = append(bill.Limits, transport.LimitsBody{
+			report.Limits = append(report.Limits, transport.LimitsBody{
 				Ref: ref, Version: d.group.Version(), Entry: d.group.Entry(), Limits: d.group.Limits(),
 			})
 		}
-		bill.Debts = append(bill.Debts, transport.Debt{ID: d.id, Limits: ref, Costs: d.tokens})
+		report.Debts = append(report.Debts, transport.Debt{ID: d.id, Limits: ref, Costs: d.tokens})
 	}
-	return bill
+	return report
 }
 
-// confirm drops a bill that was charged.
+// confirm drops a report that was charged.
 func (l *Ledger) confirm(partition int, seq uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -319,10 +319,10 @@ func (l *Ledger) confirm(partition int, seq uint64) {
 	if a == nil || a.seq != seq {
 		return
 	}
-	for _, d := range a.bill {
+	for _, d := range a.sent {
 		d.group.Release()
 	}
-	l.open.Add(-int64(len(a.bill)))
-	l.charged.Add(uint64(len(a.bill)))
-	a.bill = nil
+	l.open.Add(-int64(len(a.sent)))
+	l.charged.Add(uint64(len(a.sent)))
+	a.sent = nil
 }

@@ -40,16 +40,16 @@ func TestBounds(t *testing.T) {
 	if s := l.Stats(); s.Open != arrears.MaxRates || s.Dropped != 10 {
 		t.Errorf("%+v, want %d open and 10 dropped", s, arrears.MaxRates)
 	}
-	bills := l.bills()
-	if len(bills) != 1 || len(bills[0].Debts) != transport.MaxDebts {
-		t.Fatalf("%d bills, the first with %d debts", len(bills), len(bills[0].Debts))
+	reports := l.reports()
+	if len(reports) != 1 || len(reports[0].Debts) != transport.MaxDebts {
+		t.Fatalf("%d bills, the first with %d debts", len(reports), len(reports[0].Debts))
 	}
-	if l.confirm(3, bills[0].Seq); l.Stats().Open != arrears.MaxRates-transport.MaxDebts {
+	if l.confirm(3, reports[0].Seq); l.Stats().Open != arrears.MaxRates-transport.MaxDebts {
 		t.Errorf("%+v after one bill was charged", l.Stats())
 	}
 }
 
-// A bill is repeated unchanged until it is charged. Later usage goes on the next one.
+// A report is repeated unchanged until it is charged. Later usage goes on the next one.
 func TestCollect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, g := newLedger(t)
@@ -71,14 +71,14 @@ func TestCollect(t *testing.T) {
 	})
 }
 
-// A bill in flight keeps its number, and charges nothing for a bucket that was forgiven.
+// A report in flight keeps its number, and charges nothing for a bucket that was forgiven.
 func TestForgive(t *testing.T) {
 	l, g := newLedger(t)
 	ann, bob := bucket.ID{Hi: 1}, bucket.ID{Hi: 2}
 	want := func(text string) {
 		t.Helper()
 		seq, costs := uint64(0), map[uint64]int64{}
-		for _, b := range l.bills() {
+		for _, b := range l.reports() {
 			seq = b.Seq
 			for _, d := range b.Debts {
 				costs[d.ID.Hi] = d.Costs[0]
@@ -100,7 +100,7 @@ func TestForgive(t *testing.T) {
 	}
 }
 
-// Flush repeats a refused bill until the deadline, and reports whether the debt is paid.
+// Flush repeats a refused report until the deadline, and reports whether the debt is paid.
 func TestFlush(t *testing.T) {
 	for refusals, want := range map[int]bool{0: true, 3: true, 1000: false} {
 		synctest.Test(t, func(t *testing.T) {

@@ -39,7 +39,7 @@ type Denial struct {
 	Rule     *bucket.Limit  // the denying limit, or nil
 	Breaker  string         // who opened the denying breaker, and why
 	APIKey   *APIKey        `json:",omitempty"`
-	Count    int64          // set only in the copies that a Book returns
+	Count    int64          // set only in the copies that a Log returns
 	Cost     int64
 	Money    bool // Cost and tallies are billionths of the currency
 	Shared   bool // other tenants may have the same key
@@ -55,7 +55,7 @@ var hiddenSeed = maphash.MakeSeed()
 // hashHidden ignores the scheme of a bearer token, which an operator may not know to include.
 func hashHidden(value string) uint64 { return maphash.String(hiddenSeed, policy.BareKey(value)) }
 
-// Hide lets Book.Latest and Book.Forget find d by a secret, without recording it. It ignores "".
+// Hide lets Log.Latest and Log.Forget find d by a secret, without recording it. It ignores "".
 func (d *Denial) Hide(secret string) {
 	if secret != "" {
 		d.hidden = append(d.hidden, hashHidden(secret))
@@ -91,9 +91,9 @@ const (
 	MaxText = 200
 )
 
-// A Book holds a node's denials and usage tallies. Create it with New. It is safe for concurrent
+// A Log holds a node's denials and usage tallies. Create it with New. It is safe for concurrent
 // use.
-type Book struct {
+type Log struct {
 	Watched
 	Names     Names
 	retention time.Duration
@@ -109,41 +109,41 @@ type shard struct {
 	open    map[Limit]*Tally
 }
 
-// New returns a Book that retains denials for the given time.
-func New(retention time.Duration) *Book {
-	b := &Book{retention: retention}
+// New returns a Log that retains denials for the given time.
+func New(retention time.Duration) *Log {
+	b := &Log{retention: retention}
 	for i := range b.shards {
 		b.shards[i].latest, b.shards[i].open = make(map[dedupKey]*Denial), make(map[Limit]*Tally)
 	}
 	return b
 }
 
-func (b *Book) shard(l Limit) *shard {
+func (l *Log) shard(limit Limit) *shard {
 	switch {
-	case l.Shadow:
-		return &b.shards[shards+l.Key.Lo%shadowShards]
-	case l.isGuess():
-		return &b.shards[shards+shadowShards]
+	case limit.Shadow:
+		return &l.shards[shards+limit.Key.Lo%shadowShards]
+	case limit.isGuess():
+		return &l.shards[shards+shadowShards]
 	}
-	return &b.shards[l.Key.Lo%shards]
+	return &l.shards[limit.Key.Lo%shards]
 }
 
 // shardsOf returns the shards with the denials of limits in shadow mode, or those with ordinary ones.
-func (b *Book) shardsOf(shadow bool) []shard {
+func (l *Log) shardsOf(shadow bool) []shard {
 	if shadow {
-		return b.shards[shards : shards+shadowShards]
+		return l.shards[shards : shards+shadowShards]
 	}
-	return b.shards[:shards]
+	return l.shards[:shards]
 }
 
-func (b *Book) busySlot(key bucket.ID) *atomic.Pointer[Denial] {
-	return &b.busy[key.Hi%uint64(len(b.busy))]
+func (l *Log) busySlot(key bucket.ID) *atomic.Pointer[Denial] {
+	return &l.busy[key.Hi%uint64(len(l.busy))]
 }
 
 // Busy returns a key's latest denial if its ID may still be shared, or nil. It takes no lock and
 // may miss. The caller must not modify the denial, and calls Again if the new denial is similar.
-func (b *Book) Busy(now bucket.Instant, key bucket.ID) *Denial {
-	if d := b.busySlot(key).Load(); d != nil && d.Key == key && d.isShared(now) {
+func (l *Log) Busy(now bucket.Instant, key bucket.ID) *Denial {
+	if d := l.busySlot(key).Load(); d != nil && d.Key == key && d.isShared(now) {
 		return d
 	}
 	return nil
@@ -166,20 +166,20 @@ func (d *Denial) snapshot() *Denial {
 
 // Repeat counts a denial under the ID of a recent similar one, and returns that ID. If ok is false,
 // call Deny.
-func (b *Book) Repeat(now bucket.Instant, l Limit, tenant string, degraded bool) (id policy.DenialID, ok bool) {
-	s := b.shard(l)
+func (l *Log) Repeat(now bucket.Instant, limit Limit, tenant string, degraded bool) (id policy.DenialID, ok bool) {
+	s := l.shard(limit)
 	s.Lock()
 	defer s.Unlock()
-	d := s.latest[dedupKey{l, truncate(tenant), degraded}]
+	d := s.latest[dedupKey{limit, truncate(tenant), degraded}]
 	if d == nil || !d.isShared(now) {
 		return id, false
 	}
-	b.busySlot(l.Key).Store(d)
+	l.busySlot(limit.Key).Store(d)
 	return d.Again(), true
 }
 
 // Deny records a denial and returns its new ID.
-func (b *Book) Deny(d Denial) policy.DenialID {
+func (l *Log) Deny(d Denial) policy.DenialID {
 	for d.Decision.Denial = (policy.DenialID{}); d.Decision.Denial == (policy.DenialID{}); {
 		rand.Read(d.Decision.Denial[:]) // never fails
 	}
@@ -195,18 +195,18 @@ func (b *Book) Deny(d Denial) policy.DenialID {
 		*text = strings.Clone(truncate(*text))
 	}
 	d.count, d.Began = new(atomic.Int64), d.Time
-	s := b.shard(d.Limit)
+	s := l.shard(d.Limit)
 	s.Lock()
 	defer s.Unlock()
 	if last := s.latest[d.dedupKey()]; last != nil && d.Time.Sub(last.Time) < runGap {
 		d.Began = last.Began
 	}
 	if len(s.denials) == maxDenials {
-		b.dropDenial(s.denials[0])
+		l.dropDenial(s.denials[0])
 		s.denials[0], s.denials = nil, s.denials[1:]
 	}
 	s.denials, s.latest[d.dedupKey()] = append(s.denials, &d), &d
-	b.busySlot(d.Key).Store(&d)
+	l.busySlot(d.Key).Store(&d)
 	return d.Again()
 }
 
@@ -214,21 +214,21 @@ func truncate(text string) string { return text[:min(len(text), MaxText)] }
 
 // dropDenial removes a denial from the indexes. Its shard is locked. It returns true for use in
 // slices.DeleteFunc.
-func (b *Book) dropDenial(d *Denial) bool {
-	if s := b.shard(d.Limit); s.latest[d.dedupKey()] == d {
+func (l *Log) dropDenial(d *Denial) bool {
+	if s := l.shard(d.Limit); s.latest[d.dedupKey()] == d {
 		delete(s.latest, d.dedupKey())
 	}
-	b.busySlot(d.Key).CompareAndSwap(d, nil)
+	l.busySlot(d.Key).CompareAndSwap(d, nil)
 	return true
 }
 
 // Find returns a copy of the denial with the given ID, or nil.
-func (b *Book) Find(now time.Time, id policy.DenialID) (found *Denial) {
-	for i := 0; i < len(b.shards) && found == nil; i++ {
-		s := &b.shards[i]
+func (l *Log) Find(now time.Time, id policy.DenialID) (found *Denial) {
+	for i := 0; i < len(l.shards) && found == nil; i++ {
+		s := &l.shards[i]
 		s.Lock()
 		at := slices.IndexFunc(s.denials, func(d *Denial) bool {
-			return d.Decision.Denial == id && now.Sub(d.Time) <= b.retention
+			return d.Decision.Denial == id && now.Sub(d.Time) <= l.retention
 		})
 		if at >= 0 {
 			found = s.denials[at].snapshot()
@@ -239,21 +239,21 @@ func (b *Book) Find(now time.Time, id policy.DenialID) (found *Denial) {
 }
 
 // Expire removes the records that are past their retention. Call it once a minute.
-func (b *Book) Expire(now time.Time) {
-	b.Names.round.Add(1)
-	b.Names.remove(func(n *name) bool { return now.Sub(n.until) > b.retention })
-	b.remove(
-		func(d *Denial) bool { return now.Sub(d.Time) > b.retention },
-		func(t *Tally) bool { return now.Sub(t.relevantUntil) > b.retention })
+func (l *Log) Expire(now time.Time) {
+	l.Names.round.Add(1)
+	l.Names.remove(func(n *name) bool { return now.Sub(n.until) > l.retention })
+	l.remove(
+		func(d *Denial) bool { return now.Sub(d.Time) > l.retention },
+		func(t *Tally) bool { return now.Sub(t.relevantUntil) > l.retention })
 }
 
 // Forget removes all records whose key, tenant or caller contains the given text, and the denials that
 // hide it.
-func (b *Book) Forget(substr string) {
+func (l *Log) Forget(substr string) {
 	hash := hashHidden(substr)
 	matches := func(text string) bool { return strings.Contains(text, truncate(substr)) }
-	b.Names.remove(func(n *name) bool { return matches(n.text) })
-	b.remove(
+	l.Names.remove(func(n *name) bool { return matches(n.text) })
+	l.remove(
 		func(d *Denial) bool {
 			return matches(d.Request.Key) || matches(d.Request.Tenant) || matches(d.Request.Caller) ||
 				slices.Contains(d.hidden, hash)
@@ -263,11 +263,11 @@ func (b *Book) Forget(substr string) {
 		})
 }
 
-func (b *Book) remove(denial func(*Denial) bool, tally func(*Tally) bool) {
-	for i := range b.shards {
-		s := &b.shards[i]
+func (l *Log) remove(denial func(*Denial) bool, tally func(*Tally) bool) {
+	for i := range l.shards {
+		s := &l.shards[i]
 		s.Lock()
-		s.denials = slices.DeleteFunc(s.denials, func(d *Denial) bool { return denial(d) && b.dropDenial(d) })
+		s.denials = slices.DeleteFunc(s.denials, func(d *Denial) bool { return denial(d) && l.dropDenial(d) })
 		s.tallies = slices.DeleteFunc(s.tallies, func(t *Tally) bool { return tally(t) && s.dropTally(t) })
 		s.Unlock()
 	}

@@ -22,14 +22,14 @@ func (s *shard) each(since time.Time, do func(*Denial)) {
 
 // MostDenied returns the latest denial of each of the most denied keys, up to limit. An empty
 // policy means all policies. Count is the key's total since the given time.
-func (b *Book) MostDenied(since time.Time, policy string, shadow bool, limit int) (found []Denial) {
+func (l *Log) MostDenied(since time.Time, policy string, shadow bool, limit int) (found []Denial) {
 	type sum struct {
 		latest *Denial
 		count  int64
 	}
 	var sums []sum
 	at := make(map[Limit]int)
-	all := b.shardsOf(shadow)
+	all := l.shardsOf(shadow)
 	for i := range all {
 		clear(at)
 		all[i].each(since, func(d *Denial) {
@@ -42,7 +42,7 @@ func (b *Book) MostDenied(since time.Time, policy string, shadow bool, limit int
 				at[d.Limit], sums = len(sums), append(sums, sum{d, d.count.Load()})
 			}
 		})
-		slices.SortStableFunc(sums, func(a, b sum) int { return cmp.Compare(b.count, a.count) })
+		slices.SortStableFunc(sums, func(a, l sum) int { return cmp.Compare(l.count, a.count) })
 		sums = sums[:min(len(sums), limit)]
 	}
 	for _, s := range sums {
@@ -56,12 +56,12 @@ func (b *Book) MostDenied(since time.Time, policy string, shadow bool, limit int
 
 // Latest returns a copy of the latest denial whose key, key part or tenant equals name, or nil. These
 // may be hidden.
-func (b *Book) Latest(now time.Time, name string, shadow bool) (found *Denial) {
+func (l *Log) Latest(now time.Time, name string, shadow bool) (found *Denial) {
 	hash := hashHidden(name)
 	name = truncate(name)
-	all := b.shardsOf(shadow)
+	all := l.shardsOf(shadow)
 	for i := range all {
-		all[i].each(now.Add(-b.retention), func(d *Denial) {
+		all[i].each(now.Add(-l.retention), func(d *Denial) {
 			r := &d.Request
 			matches := r.Key == name || r.Tenant == name || slices.Contains(r.Parts, name) || slices.Contains(d.hidden, hash)
 			if matches && (found == nil || d.Time.After(found.Time)) {
@@ -73,10 +73,10 @@ func (b *Book) Latest(now time.Time, name string, shadow bool) (found *Denial) {
 }
 
 // LatestOfEach returns the latest denial of each key, limit and tenant. The caller must not modify them.
-func (b *Book) LatestOfEach(now time.Time) (found []*Denial) {
+func (l *Log) LatestOfEach(now time.Time) (found []*Denial) {
 	for i := range shards {
-		s := &b.shards[i]
-		s.each(now.Add(-b.retention), func(d *Denial) {
+		s := &l.shards[i]
+		s.each(now.Add(-l.retention), func(d *Denial) {
 			if s.latest[d.dedupKey()] == d {
 				found = append(found, d)
 			}
@@ -104,10 +104,10 @@ func (d *Denial) Customer(attribute string, parts map[string]int) string {
 
 // OfCustomer returns copies of a customer's latest denials, newest first. customerOf returns the
 // customer of a denial.
-func (b *Book) OfCustomer(now time.Time, id string, customerOf func(*Denial) string, limit int) (found []*Denial) {
+func (l *Log) OfCustomer(now time.Time, id string, customerOf func(*Denial) string, limit int) (found []*Denial) {
 	id = truncate(id)
 	for i := range shards {
-		b.shards[i].each(now.Add(-b.retention), func(d *Denial) {
+		l.shards[i].each(now.Add(-l.retention), func(d *Denial) {
 			if customerOf(d) == id {
 				found = append(found, d.snapshot())
 			}
@@ -118,10 +118,10 @@ func (b *Book) OfCustomer(now time.Time, id string, customerOf func(*Denial) str
 }
 
 // Series returns a time series of the denials of l, with the given start, step and length.
-func (b *Book) Series(l Limit, from time.Time, step time.Duration, steps int) []int64 {
+func (l *Log) Series(limit Limit, from time.Time, step time.Duration, steps int) []int64 {
 	counts := make([]int64, steps)
-	b.shard(l).each(from, func(d *Denial) {
-		if i := int(d.Time.Sub(from) / step); d.Limit == l && i < steps {
+	l.shard(limit).each(from, func(d *Denial) {
+		if i := int(d.Time.Sub(from) / step); d.Limit == limit && i < steps {
 			counts[i] += d.count.Load()
 		}
 	})

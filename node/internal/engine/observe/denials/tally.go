@@ -90,11 +90,11 @@ func (t *Tally) Merge(o *Tally) {
 
 // Count adds a request's usage to the open tally of l. If there is none, it returns false: call
 // Open, and then Count again.
-func (b *Book) Count(now time.Time, l Limit, r *Request, taken int64) bool {
-	s := b.shard(l)
+func (l *Log) Count(now time.Time, limit Limit, r *Request, taken int64) bool {
+	s := l.shard(limit)
 	s.Lock()
 	defer s.Unlock()
-	t := s.open[l]
+	t := s.open[limit]
 	if t == nil || !now.Before(t.ends) {
 		return false
 	}
@@ -107,16 +107,16 @@ func (b *Book) Count(now time.Time, l Limit, r *Request, taken int64) bool {
 
 // Open starts a tally for l that lasts until ends. window is the limit's window, and key the key's
 // readable name.
-func (b *Book) Open(now, ends time.Time, window time.Duration, l Limit, key string) {
-	t := &Tally{First: now, limit: l, key: strings.Clone(truncate(key)), ends: ends, relevantUntil: ends.Add(window)}
-	s := b.shard(l)
+func (l *Log) Open(now, ends time.Time, window time.Duration, limit Limit, key string) {
+	t := &Tally{First: now, limit: limit, key: strings.Clone(truncate(key)), ends: ends, relevantUntil: ends.Add(window)}
+	s := l.shard(limit)
 	s.Lock()
 	defer s.Unlock()
 	if len(s.tallies) == maxTallies {
 		s.dropTally(s.tallies[0])
 		s.tallies[0], s.tallies = nil, s.tallies[1:]
 	}
-	s.tallies, s.open[l] = append(s.tallies, t), t
+	s.tallies, s.open[limit] = append(s.tallies, t), t
 }
 
 // dropTally removes a tally from the index. It returns true for use in slices.DeleteFunc.
@@ -128,13 +128,13 @@ func (s *shard) dropTally(t *Tally) bool {
 }
 
 // Sum merges the tallies of l that overlap the given interval.
-func (b *Book) Sum(l Limit, from, until time.Time) (sum Tally) {
-	l.Shadow = false // usage is tallied in either mode
-	s := b.shard(l)
+func (l *Log) Sum(limit Limit, from, until time.Time) (sum Tally) {
+	limit.Shadow = false // usage is tallied in either mode
+	s := l.shard(limit)
 	s.Lock()
 	defer s.Unlock()
 	for _, t := range s.tallies {
-		if t.limit == l && !t.Last.Before(from) && !t.First.After(until) {
+		if t.limit == limit && !t.Last.Before(from) && !t.First.After(until) {
 			sum.Merge(t)
 		}
 	}

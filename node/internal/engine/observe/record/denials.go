@@ -31,8 +31,8 @@ type DenialsConfig struct {
 // Denials records the denials of this node's callers, and who uses up limits that are more than half
 // used. All methods are safe for concurrent use.
 type Denials struct {
-	Book     *denials.Book // nil if denials are only counted
-	Keys     *Keys         // likewise
+	Log      *denials.Log // nil if denials are only counted
+	Keys     *Keys        // likewise
 	Requests Requests
 	Errors   Errors
 	Models   activity.Models
@@ -48,8 +48,8 @@ func NewDenials(cfg DenialsConfig) *Denials {
 	r := &Denials{cfg: cfg, cl: cfg.Cluster, toWatch: make(chan rules.Key, 1)}
 	r.Requests.current.Store(new(labelCounters))
 	if cfg.Keep > 0 {
-		r.Book = denials.New(cfg.Keep)
-		r.Keys = &Keys{cl: r.cl, rules: cfg.Rules, names: &r.Book.Names}
+		r.Log = denials.New(cfg.Keep)
+		r.Keys = &Keys{cl: r.cl, rules: cfg.Rules, names: &r.Log.Names}
 		r.cl.Go(r.watchKeys)
 	}
 	return r
@@ -87,26 +87,26 @@ func (r *Denials) WouldDeny(k *rules.Key, req *policy.Request, d policy.Decision
 	if counter := k.Plan.DenialsOf(d.LimitName); counter != nil {
 		counter.Shadow.Add(1)
 	}
-	if r.Book != nil {
+	if r.Log != nil {
 		r.keep(denials.Limit{Policy: d.Policy, Name: d.LimitName, Shadow: true}, k, req, &d)
 	}
 }
 
 // Rejected keeps the denial of a request for its API key, which is stored under id. Every key gets
-// its own denial ID, so that the ID does not reveal whether the key exists. owner may be nil. Book
+// its own denial ID, so that the ID does not reveal whether the key exists. owner may be nil. Log
 // must not be nil.
 func (r *Denials) Rejected(v policy.KeyVerdict, id bucket.ID, owner *policy.APIKey, d *policy.Decision) {
 	limit := denials.Limit{Key: id, Name: v.String()}
 	at := r.cl.Timer.Now()
 	var repeated bool
-	if d.Denial, repeated = r.Book.Repeat(at, limit, "", false); repeated {
+	if d.Denial, repeated = r.Log.Repeat(at, limit, "", false); repeated {
 		return
 	}
 	kept := denials.Denial{Limit: limit, Decision: *d, Time: time.Now(), At: at}
 	if owner != nil {
 		kept.SetOwner(r.cfg.Rules.Load().Policies.Definition().Attributes, owner)
 	}
-	d.Denial = r.Book.Deny(kept)
+	d.Denial = r.Log.Deny(kept)
 	r.log(&kept, d.Denial)
 }
 
@@ -124,7 +124,7 @@ func (r *Denials) Denied(k *rules.Key, at bucket.Instant, req *policy.Request, d
 			}
 		}
 	}
-	if r.Book != nil && (k == nil || !r.repeat(k, at, req, d)) {
+	if r.Log != nil && (k == nil || !r.repeat(k, at, req, d)) {
 		r.Keep(k, req, d)
 	}
 }
@@ -138,7 +138,7 @@ func (r *Denials) repeat(k *rules.Key, at bucket.Instant, req *policy.Request, d
 	if at == 0 {
 		at = r.cl.Timer.Now()
 	}
-	last := r.Book.Busy(at, k.ID)
+	last := r.Log.Busy(at, k.ID)
 	if last == nil || last.Shadow || last.Name != d.LimitName || last.Decision.Degraded != d.Degraded {
 		return false
 	}
@@ -150,7 +150,7 @@ func (r *Denials) repeat(k *rules.Key, at bucket.Instant, req *policy.Request, d
 	return true
 }
 
-// Keep stores a denial and gives it an ID, without counting it. Book must not be nil.
+// Keep stores a denial and gives it an ID, without counting it. Log must not be nil.
 func (r *Denials) Keep(k *rules.Key, req *policy.Request, d *policy.Decision) {
 	r.keep(denials.Limit{Policy: d.Policy, Name: d.LimitName}, k, req, d)
 }
@@ -179,7 +179,7 @@ func (r *Denials) keep(limit denials.Limit, k *rules.Key, req *policy.Request, d
 		}
 	}
 	at, repeated := r.cl.Timer.Now(), false
-	if d.Denial, repeated = r.Book.Repeat(at, limit, tenant, d.Degraded); repeated {
+	if d.Denial, repeated = r.Log.Repeat(at, limit, tenant, d.Degraded); repeated {
 		return
 	}
 	now := time.Now()
@@ -203,7 +203,7 @@ func (r *Denials) keep(limit denials.Limit, k *rules.Key, req *policy.Request, d
 	if d.DecidedBy == policy.Breaker {
 		kept.Breaker = r.cfg.BreakerText(d.Policy)
 	}
-	d.Denial = r.Book.Deny(kept)
+	d.Denial = r.Log.Deny(kept)
 	if limit.Shadow {
 		return
 	}
@@ -286,12 +286,12 @@ func abbreviate(key string) string {
 
 // Forget removes the records that name a customer, both as given and as keys display it.
 func (r *Denials) Forget(policyName string, parts []string) {
-	if r.Book == nil {
+	if r.Log == nil {
 		return
 	}
 	p, _ := r.cfg.Rules.Load().Policies.Policy(policyName)
 	for _, name := range []string{strings.Join(parts, "|"), p.KeyText(&policy.Request{Parts: parts})} {
-		r.Book.Forget(name)
+		r.Log.Forget(name)
 		r.Keys.forget(name)
 	}
 }

@@ -166,7 +166,7 @@ func (w *Watcher) readStored(ctx context.Context, t *task, pl *rules.Plan, reser
 	ctx, cancel := context.WithTimeout(ctx, callTimeout+w.cl.Slack())
 	defer cancel()
 	t.states = nil
-	stored, at, err := w.cfg.Central.Read(ctx, pl.Central, t.key.ID, reservations)
+	stored, at, err := w.cfg.Redis.Read(ctx, pl.Redis, t.key.ID, reservations)
 	for i, r := range stored {
 		if l := &pl.Group.Limits()[i]; !l.Skipped && len(pl.Limits[i].Notify) > 0 && t.isApplied(l) {
 			period := l.WindowAt(int64(at))

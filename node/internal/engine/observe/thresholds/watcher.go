@@ -25,7 +25,7 @@ type Config struct {
 	Rules   *rules.Active
 	Limits  *table.Limits
 	Owner   *owner.Owner
-	Central *strictstore.Central
+	Redis   *strictstore.Limiter
 	Webhook *webhook.Sender
 }
 

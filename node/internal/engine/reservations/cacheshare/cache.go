@@ -30,73 +30,73 @@ type entry struct {
 	nextAsk time.Duration
 }
 
-// A Book has the shares by a hash of customer and model. It is safe for concurrent use.
-type Book struct {
+// A Cache has the shares by a hash of customer and model. It is safe for concurrent use.
+type Cache struct {
 	cl *cluster.Cluster
 
 	mu      sync.Mutex
 	entries map[uint64]entry
 }
 
-// New returns an empty Book, and registers its call.
-func New(cl *cluster.Cluster) *Book {
-	b := &Book{cl: cl, entries: make(map[uint64]entry)}
+// New returns an empty Cache, and registers its call.
+func New(cl *cluster.Cluster) *Cache {
+	b := &Cache{cl: cl, entries: make(map[uint64]entry)}
 	askCall.Handle(&cl.Mux, func(_ transport.Hello, customer uint64) (sums, error) { return b.find(customer).sums, nil })
 	return b
 }
 
 // Percent returns the share of a prompt that is expected to be cached, rounded down.
-func (b *Book) Percent(ctx context.Context, customer uint64, prompt int64) uint8 {
-	e := b.find(customer)
-	if e.Input == 0 && prompt >= longPrompt && b.cl.Elapsed() >= e.nextAsk && len(b.cl.View().Members) > 1 {
-		e = b.askMembers(ctx, customer)
+func (c *Cache) Percent(ctx context.Context, customer uint64, prompt int64) uint8 {
+	e := c.find(customer)
+	if e.Input == 0 && prompt >= longPrompt && c.cl.Elapsed() >= e.nextAsk && len(c.cl.View().Members) > 1 {
+		e = c.askMembers(ctx, customer)
 	}
 	return uint8(100 * e.Cached / max(e.Input, 1))
 }
 
-func (b *Book) askMembers(ctx context.Context, customer uint64) entry {
-	replies, _ := askCall.Gather(ctx, b.cl, customer) // without a reply, the prompt is reserved in full
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	e := b.entries[customer]
+func (c *Cache) askMembers(ctx context.Context, customer uint64) entry {
+	replies, _ := askCall.Gather(ctx, c.cl, customer) // without a reply, the prompt is reserved in full
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e := c.entries[customer]
 	for _, s := range replies {
 		if s.Input > e.Input {
 			e.sums = s
 		}
 	}
-	e.nextAsk = b.cl.Elapsed() + askInterval
-	b.storeLocked(customer, e)
+	e.nextAsk = c.cl.Elapsed() + askInterval
+	c.storeLocked(customer, e)
 	return e
 }
 
 // Learn records the tokens of a prompt, and how many of them were cached.
-func (b *Book) Learn(customer uint64, prompt, cached int64) {
+func (c *Cache) Learn(customer uint64, prompt, cached int64) {
 	if prompt == 0 {
 		return
 	}
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	e, isKnown := b.entries[customer]
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e, isKnown := c.entries[customer]
 	if !isKnown && cached == 0 {
 		return
 	}
 	e.Cached = e.Cached*decay + float64(cached)
 	e.Input = e.Input*decay + float64(prompt)
-	b.storeLocked(customer, e)
+	c.storeLocked(customer, e)
 }
 
-func (b *Book) find(customer uint64) entry {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.entries[customer]
+func (c *Cache) find(customer uint64) entry {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.entries[customer]
 }
 
-func (b *Book) storeLocked(customer uint64, e entry) {
-	if _, isKnown := b.entries[customer]; !isKnown && len(b.entries) >= maxEntries {
-		for other := range b.entries { // evict a random entry
-			delete(b.entries, other)
+func (c *Cache) storeLocked(customer uint64, e entry) {
+	if _, isKnown := c.entries[customer]; !isKnown && len(c.entries) >= maxEntries {
+		for other := range c.entries { // evict a random entry
+			delete(c.entries, other)
 			break
 		}
 	}
-	b.entries[customer] = e
+	c.entries[customer] = e
 }

@@ -70,8 +70,8 @@ func (c *histogram) estimate() int64 {
 	return 0
 }
 
-// A Book holds a node's cost estimates. The zero value is ready for use.
-type Book struct {
+// A Cache holds a node's cost estimates. The zero value is ready for use.
+type Cache struct {
 	shards [64]struct {
 		sync.Mutex
 		by map[uint64]*histogram
@@ -82,12 +82,12 @@ type Book struct {
 const maxPerShard = 4096
 
 // Learn records the cost of a request of the given kind.
-func (b *Book) Learn(kind uint64, cost int64) {
-	s := &b.shards[kind%uint64(len(b.shards))]
+func (c *Cache) Learn(kind uint64, cost int64) {
+	s := &c.shards[kind%uint64(len(c.shards))]
 	s.Lock()
 	defer s.Unlock()
-	c := s.by[kind]
-	if c == nil {
+	learned := s.by[kind]
+	if learned == nil {
 		if s.by == nil {
 			s.by = make(map[uint64]*histogram)
 		}
@@ -97,20 +97,20 @@ func (b *Book) Learn(kind uint64, cost int64) {
 				break
 			}
 		}
-		c = new(histogram)
-		s.by[kind] = c
+		learned = new(histogram)
+		s.by[kind] = learned
 	}
-	c.add(cost)
+	learned.add(cost)
 }
 
 // Usual returns the 95th percentile of the cost of a kind of request, rounded up by at most about a
 // quarter. It returns 0 if there are too few samples.
-func (b *Book) Usual(kind uint64) int64 {
-	s := &b.shards[kind%uint64(len(b.shards))]
+func (c *Cache) Usual(kind uint64) int64 {
+	s := &c.shards[kind%uint64(len(c.shards))]
 	s.Lock()
 	defer s.Unlock()
-	if c := s.by[kind]; c != nil {
-		return c.estimate()
+	if learned := s.by[kind]; learned != nil {
+		return learned.estimate()
 	}
 	return 0
 }
@@ -129,11 +129,11 @@ func ForCustomer(kind uint64, req *policy.Request) uint64 {
 
 // Costs returns how much of each unit to reserve for a request of the given kind. stated has the
 // request's own upper bounds, and holds has those of the limits.
-func (b *Book) Costs(kind uint64, stated map[string]int64, holds []policy.Hold) map[string]int64 {
+func (c *Cache) Costs(kind uint64, stated map[string]int64, holds []policy.Hold) map[string]int64 {
 	costs := make(map[string]int64, len(holds))
 	for _, hold := range holds {
 		unit := hold.Unit
-		usual := b.Usual(kind ^ xxhash.Sum64String(unit))
+		usual := c.Usual(kind ^ xxhash.Sum64String(unit))
 		if usual == 0 {
 			usual = hold.First
 		}
@@ -150,7 +150,7 @@ func (b *Book) Costs(kind uint64, stated map[string]int64, holds []policy.Hold) 
 
 // LearnUsed records the usage of a request, by unit. A request that used nothing has probably
 // failed and is not typical, so LearnUsed ignores it and returns false.
-func (b *Book) LearnUsed(kind uint64, used map[string]int64) bool {
+func (c *Cache) LearnUsed(kind uint64, used map[string]int64) bool {
 	type cost struct {
 		kind   uint64
 		tokens int64
@@ -163,17 +163,17 @@ func (b *Book) LearnUsed(kind uint64, used map[string]int64) bool {
 	if !usedTokens {
 		return false
 	}
-	for _, c := range costs {
-		b.Learn(c.kind, c.tokens)
+	for _, cost := range costs {
+		c.Learn(cost.kind, cost.tokens)
 	}
 	return true
 }
 
 // LearnUnused records a cost of 0 for each priced unit that is missing from used.
-func (b *Book) LearnUnused(kind uint64, used map[string]int64, priced []string) {
+func (c *Cache) LearnUnused(kind uint64, used map[string]int64, priced []string) {
 	for _, unit := range priced {
 		if _, ok := used[unit]; !ok {
-			b.Learn(kind^xxhash.Sum64String(unit), 0)
+			c.Learn(kind^xxhash.Sum64String(unit), 0)
 		}
 	}
 }

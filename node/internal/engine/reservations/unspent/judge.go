@@ -33,16 +33,16 @@ type usage struct{ Used, Reserved, Leased int64 }
 
 // A Judge revises denials. It is safe for concurrent use.
 type Judge struct {
-	cl      *cluster.Cluster
-	limits  *table.Limits
-	owned   *table.Table
-	central *strictstore.Central
-	recent  recentUsage
+	cl     *cluster.Cluster
+	limits *table.Limits
+	owned  *table.Table
+	strict *strictstore.Limiter
+	recent recentUsage
 }
 
 // New returns a Judge, and registers its call.
-func New(cl *cluster.Cluster, limits *table.Limits, owned *table.Table, central *strictstore.Central) *Judge {
-	j := &Judge{cl: cl, limits: limits, owned: owned, central: central}
+func New(cl *cluster.Cluster, limits *table.Limits, owned *table.Table, strict *strictstore.Limiter) *Judge {
+	j := &Judge{cl: cl, limits: limits, owned: owned, strict: strict}
 	readCall.Handle(&cl.Mux, j.serve)
 	return j
 }
@@ -142,7 +142,7 @@ func (j *Judge) readRedis(ctx context.Context, k *rules.Key) (all []usage, err e
 	}
 	ctx, cancel := context.WithTimeout(ctx, j.cl.RedisTimeout(j.cl.StrictTimeout(ctx, j.cl.Elapsed())))
 	defer cancel()
-	readings, _, err := j.central.Read(ctx, k.Plan.Central, k.ID, true)
+	readings, _, err := j.strict.Read(ctx, k.Plan.Redis, k.ID, true)
 	for _, r := range readings {
 		all = append(all, usage{Used: r.Used, Reserved: r.Reserved})
 	}
