@@ -39,12 +39,15 @@ func (e *Engine) isKeyedByCustomer(k *key) bool {
 // then be asked again, unless it is done.
 func (e *Engine) protect(ctx context.Context, k *key, req *policy.Request, d *policy.Decision) {
 	k.protection = protectionAsked
+	var hasRoom bool
 	if k.Plan.IsBan {
-		k.askAgain = e.Owner.ProtectBan(ctx, k.ID, k.until)
+		hasRoom = e.Owner.ProtectBan(ctx, k.ID, k.until)
 	} else {
-		k.askAgain = e.Identity.HasCustomerRecord(e.Rules.Load(), req) && e.Owner.Protect(ctx, k.ID, k.until)
+		hasRoom = e.Identity.HasCustomerRecord(e.Rules.Load(), req) && e.Owner.Protect(ctx, k.ID, k.until)
 	}
-	if !k.askAgain {
+	if hasRoom {
+		k.state = keyDue
+	} else {
 		e.onFull(k, d)
 	}
 }

@@ -96,7 +96,7 @@ func (s *Shortcuts) startFlooded(a *attempt, now bucket.Instant, start func(*leg
 		if l := &a.legs[i]; l.isUnasked() && s.Denials.IsFlooded(l.ID, now) && l.mayRepeatDenial() {
 			start(l)
 			l.started = true
-			denied = denied || (l.done && !l.d.Allowed && !l.d.Degraded)
+			denied = denied || (l.done() && !l.d.Allowed && !l.d.Degraded)
 		}
 	}
 	if !denied {
@@ -109,7 +109,7 @@ func (s *Shortcuts) startFlooded(a *attempt, now bucket.Instant, start func(*leg
 			l.hold = nil
 			l.booking = nil
 			l.started = true
-			l.done = true
+			l.state = keyDecided
 			l.unwatched = true
 			l.abstain()
 		}

@@ -109,7 +109,7 @@ func (l *leg) prepareBooking(op booking.Request, number uint64, cl *cluster.Clus
 	l.booking = &op
 	l.payment = nil
 	l.bookedAmounts = ""
-	l.done = false
+	l.state = keyOpen
 	l.started = false
 	l.unwatched = false
 	l.until = 0
@@ -131,7 +131,7 @@ func (e *Engine) bookConcurrently(ctx context.Context, ls legs, selected func(*l
 		default:
 			l.err = e.startBooking(ctx, l)
 			switch {
-			case l.err != nil || l.unlimited || l.done:
+			case l.err != nil || l.unlimited || l.done():
 			case waiting == nil:
 				waiting = l
 			default:

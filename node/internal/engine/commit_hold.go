@@ -165,7 +165,7 @@ func (e *Engine) holdAll(ctx context.Context, a *attempt, deadline time.Duration
 	start := func(l *leg) {
 		l.until = until
 		e.start(ctx, &l.key, now, &l.d)
-		if !l.done { // sending takes time
+		if !l.done() { // sending takes time
 			now = e.cl.Now()
 		}
 	}
@@ -190,7 +190,7 @@ func (e *Engine) holdAll(ctx context.Context, a *attempt, deadline time.Duration
 			e.askOwner(ctx, &l.key, &l.d)
 		}
 	}
-	if !ls.any(func(l *leg) bool { return !l.done && !l.unlimited }) { // this node has decided all
+	if !ls.any(func(l *leg) bool { return !l.done() && !l.unlimited }) { // this node has decided all
 		return
 	}
 	for i := range ls {
@@ -199,13 +199,13 @@ func (e *Engine) holdAll(ctx context.Context, a *attempt, deadline time.Duration
 		}
 	}
 	for i := range ls {
-		if l := &ls[i]; l.shadow && !l.done && !l.unlimited && !l.Plan.IsStrict() {
+		if l := &ls[i]; l.shadow && !l.done() && !l.unlimited && !l.Plan.IsStrict() {
 			e.receiveShadow(ctx, l)
 		}
 	}
 	var retries sync.WaitGroup // rarely needed
 	for i := range ls {
-		if l := &ls[i]; !l.done && !l.unlimited && l.err == nil && !l.Plan.IsStrict() {
+		if l := &ls[i]; !l.done() && !l.unlimited && l.err == nil && !l.Plan.IsStrict() {
 			retries.Go(func() {
 				l.err = e.finish(ctx, &l.key, &l.req, &l.d)
 				l.yieldIfUnlimited()
@@ -225,7 +225,7 @@ func (a *attempt) takeIfLast(last *leg, now bucket.Instant) {
 	for i := range a.legs {
 		switch l := &a.legs[i]; {
 		case l == last:
-		case !l.done || !l.admits() || l.hold == nil || !l.hold.valid(now):
+		case !l.done() || !l.admits() || l.hold == nil || !l.hold.valid(now):
 			return
 		case l.hold.place == heldInLease: // its commit fails if the lease has ended
 			return
@@ -247,7 +247,7 @@ func (e *Engine) prepareHold(a *attempt, i int, number uint64, left time.Duratio
 	l := &ls[i]
 	l.d = policy.Decision{}
 	l.err = nil
-	l.done = false
+	l.state = keyOpen
 	l.started = false
 	l.unwatched = false
 	if l.onlyRedis && !(l.Plan.After && l.op == opLook) { // an earlier attempt may only have looked
@@ -293,8 +293,9 @@ func (e *Engine) receiveShadow(ctx context.Context, l *leg) {
 		defer cancel()
 		_ = e.receive(ctx, &l.key, &l.req, &l.d)
 	}
-	if !l.done {
-		l.stale, l.err = false, errShadowLate
+	if !l.done() {
+		l.state = keyOpen
+		l.err = errShadowLate
 	}
 }
 

@@ -86,7 +86,7 @@ func TestLeaseIsReturnedAfterItsHold(t *testing.T) {
 		k := locateKey(t, e, "api", text)
 		k.hold = &hold{life: 100 * time.Millisecond, costs: []int64{1}}
 		var d policy.Decision
-		if e.askLease(&k, e.cl.View().Link(k.Partition), e.cl.Now(), &d); !k.done || k.hold.place != heldInLease {
+		if e.askLease(&k, e.cl.View().Link(k.Partition), e.cl.Now(), &d); !k.done() || k.hold.place != heldInLease {
 			t.Fatalf("%+v: the lease holds nothing", d)
 		}
 		e.Leases.ReturnOld(func(*table.Group) bool { return false })

@@ -67,7 +67,7 @@ func (e *Engine) CheckBatch(ctx context.Context, reqs []policy.Request) []policy
 		}
 		if r.Err == nil {
 			e.start(ctx, &k, now, &r.Decision)
-			if !k.done {
+			if !k.done() {
 				pending = append(pending, forwarded{k, req, r})
 				continue
 			}
@@ -131,7 +131,7 @@ func (e *Engine) finishForwarded(ctx context.Context, f *forwarded) {
 	if k.call != nil {
 		r.Err = e.receive(ctx, k, f.req, &r.Decision)
 	}
-	if k.stale { // waiting for other owners may have used up the batch's time
+	if k.state == keyStale { // waiting for other owners may have used up the batch's time
 		k.until = 0
 	}
 	if r.Err == nil {

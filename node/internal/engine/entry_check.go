@@ -219,7 +219,7 @@ func (e *Engine) checkKey(
 			}
 		}
 		e.start(ctx, &k, e.cl.Now(), d)
-		if !k.done {
+		if !k.done() {
 			err = e.finish(ctx, &k, req, d)
 		}
 	}

@@ -157,13 +157,16 @@ func (k *key) forgetID(d *policy.Decision) bool {
 	case !k.hasID():
 		return false
 	case k.op == opRefund:
-		k.once, k.askAgain = 0, true
+		k.once = 0
+		k.state = keyDue
 	case k.isCharge():
-		k.booking, k.askAgain = newCharge(), true
+		k.booking = newCharge()
+		k.state = keyDue
 	case k.shadow:
 		return false
 	default:
-		*d, k.done = policy.Decision{}, true
+		*d = policy.Decision{}
+		k.state = keyDecided
 	}
 	k.forgotten = true
 	return true
@@ -290,6 +293,6 @@ func (k *key) yieldToCycle(d *policy.Decision) bool {
 		return false
 	}
 	*d = policy.Decision{Allowed: true}
-	k.done = true
+	k.state = keyDecided
 	return true
 }

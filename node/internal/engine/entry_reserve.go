@@ -262,9 +262,9 @@ func (e *Engine) reportLimits(ctx context.Context, ls legs) []policy.Decision {
 	}
 	for _, k := range looks {
 		if k.call != nil {
-			_ = e.receive(ctx, &k.key, &policy.Request{CheckOnly: true}, &k.d) // after an error, k.done is false
+			_ = e.receive(ctx, &k.key, &policy.Request{CheckOnly: true}, &k.d) // after an error, k is not done
 		}
-		if k.done && !k.d.Degraded && k.d.LimitName == k.name {
+		if k.done() && !k.d.Degraded && k.d.LimitName == k.name {
 			k.d.Allowed = true
 			k.d.Never = false
 			k.d.RetryAfter = 0

@@ -126,11 +126,13 @@ func (k *key) price(req *policy.Request) (err error) {
 // consultCaches applies the override that this node knows for a key, and repeats a recent decision if
 // its policy is sampled. Either may decide the check.
 func (e *Engine) consultCaches(k *key, req *policy.Request, d *policy.Decision) error {
-	if err := e.applyKnownOverride(k, req, d); err != nil || k.done {
+	if err := e.applyKnownOverride(k, req, d); err != nil || k.done() {
 		return err
 	}
 	if sampler := k.Plan.Sampler; sampler != nil && k.op == opTake {
-		if k.Sampled, k.done = sampler.Repeat(k.ID, e.cl.Elapsed(), k.Cost, d); k.done {
+		var isRepeated bool
+		if k.Sampled, isRepeated = sampler.Repeat(k.ID, e.cl.Elapsed(), k.Cost, d); isRepeated {
+			k.state = keyDecided
 			k.count(d.Allowed, rules.BySample)
 		} else {
 			k.Cost, k.sampler = k.Cost+k.Sampled, sampler

@@ -153,7 +153,7 @@ func (g *banGate) startLook(ctx context.Context, ls legs) (look banLook) {
 	g.start(ctx, look.probes)
 	for i := range look.probes {
 		p := &look.probes[i]
-		look.pending = look.pending || !p.done
+		look.pending = look.pending || !p.done()
 		look.expected = look.expected || p.isAnswered() && p.d.ResetAfter > 0
 	}
 	return look
@@ -221,10 +221,14 @@ func (g *banGate) lookAtLimits(ctx context.Context, ls legs, all bool, est *esti
 		p.key = lookKey(l.Key)
 		p.base = l.base
 		p.silent = l.silent
-		p.req, p.unlimited, p.done = l.req, l.unlimited, l.unlimited
+		p.req = l.req
+		p.unlimited = l.unlimited
+		if l.unlimited {
+			p.state = keyDecided
+		}
 		p.req.CheckOnly = true
-		if !p.done && l.isBanned() && g.cache.RecentLevel(bans.ID(l.ID), &p.Key, now, &p.d) {
-			p.done = true
+		if !p.done() && l.isBanned() && g.cache.RecentLevel(bans.ID(l.ID), &p.Key, now, &p.d) {
+			p.state = keyDecided
 			p.by = rules.ByDenyLease
 			p.d.DecidedBy = policy.DenyLease
 			p.d.Node = g.e.cl.Name
@@ -360,7 +364,7 @@ func (l *leg) banProbe(op operation) probe {
 	return p
 }
 
-func (p *probe) isAnswered() bool { return p.done && p.err == nil && !p.d.Degraded }
+func (p *probe) isAnswered() bool { return p.done() && p.err == nil && !p.d.Degraded }
 
 // isLocal reports whether this node's own table has the leg's ban.
 func (g *banGate) isLocal(l *leg) bool { return !l.Plan.IsStrict() && g.e.cl.View().Owns(l.Partition) }
@@ -382,9 +386,9 @@ func (g *banGate) ask(ctx context.Context, probes []probe) error {
 // start is the first half of ask, which does not wait.
 func (g *banGate) start(ctx context.Context, probes []probe) {
 	for i := range probes {
-		if p := &probes[i]; !p.done && !p.Plan.IsStrict() {
+		if p := &probes[i]; !p.done() && !p.Plan.IsStrict() {
 			g.e.start(ctx, &p.key, g.e.cl.Now(), &p.d)
-			if p.done {
+			if p.done() {
 				g.finish(ctx, p)
 			}
 		}
@@ -396,7 +400,7 @@ func (g *banGate) await(ctx context.Context, probes []probe) (err error) {
 	var wg sync.WaitGroup
 	for i := range probes {
 		p := &probes[i]
-		if p.done {
+		if p.done() {
 			continue
 		}
 		if i == len(probes)-1 {

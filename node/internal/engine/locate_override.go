@@ -56,7 +56,8 @@ func (e *Engine) applyKnownOverride(k *key, req *policy.Request, d *policy.Decis
 
 // markStale notes that the owner answered with the text of the key's override.
 func (e *Engine) markStale(k *key, text string) {
-	k.stale, k.override = true, text
+	k.state = keyStale
+	k.override = text
 	e.overrides.Learn(k.ID, text, e.cl.Elapsed())
 	e.counters.otherLimits.Add(1)
 }
@@ -67,7 +68,7 @@ func (e *Engine) applyReportedOverride(k *key, req *policy.Request, d *policy.De
 	if base == nil {
 		base = k.Plan
 	}
-	k.stale = false
+	k.state = keyOpen
 	k.switches++
 	override, usable := base, base.Rule != nil && k.switches <= maxSwitches
 	if usable && k.override != "" {
@@ -102,7 +103,7 @@ func (e *Engine) switchPlan(k *key, base, override *rules.Plan, req *policy.Requ
 
 func (e *Engine) admitUnlimited(k *key, d *policy.Decision) {
 	*d = policy.Decision{Allowed: true, DecidedBy: policy.Exempt, Policy: k.Plan.Name, Node: e.cl.Name}
-	k.done = true
+	k.state = keyDecided
 	k.unlimited = true
 	k.hold = nil
 	e.counters.exempt.Add(1)
