@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
+	"github.com/drossel-dev/drossel/cmd/internal/command/versions"
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
 )
 
@@ -96,7 +98,7 @@ func TestFormerFlagNames(t *testing.T) {
 				}
 			}
 		}
-		if help := drossel(t, "", strings.Fields(c.command+" --help")...).out; strings.Contains(help, "\n  --"+c.old+" ") {
+		if help := drossel.Run(t, "", strings.Fields(c.command+" --help")...).Stdout; strings.Contains(help, "\n  --"+c.old+" ") {
 			t.Errorf("the help of %s lists --%s", c.command, c.old)
 		}
 	}
@@ -115,12 +117,12 @@ func TestBothNamesOfAFlag(t *testing.T) {
 		t.Errorf("in a file: %v", err)
 	}
 	// One file serves all commands.
-	folder(t, map[string]string{"old.yaml": "redis-door: ':6380'\ntable-bytes: 1GiB\n"})
-	drossel(t, "", "version", "--config", "old.yaml").wants(t, said{out: version() + "\n"})
+	commandtest.Chdir(t, map[string]string{"old.yaml": "redis-door: ':6380'\ntable-bytes: 1GiB\n"})
+	drossel.Run(t, "", "version", "--config", "old.yaml").Want(t, commandtest.Result{Stdout: versions.Line() + "\n"})
 }
 
 func TestUnknownSubcommandFails(t *testing.T) {
-	walk(root(), func(cmd *cobra.Command) {
+	cli.Walk(root(), func(cmd *cobra.Command) {
 		if !cmd.HasSubCommands() {
 			return
 		}
@@ -128,12 +130,13 @@ func TestUnknownSubcommandFails(t *testing.T) {
 		for _, line := range []string{
 			path + " nosuch", path + " nosuch x", path + " nosuch --help", path + " nosuch --tenant a", "help" + path + " nosuch",
 		} {
-			s := drossel(t, "", strings.Fields(line)...)
-			if s.code != cli.ExitNo || s.out != "" || !strings.Contains(s.errors, `unknown command "nosuch"`) {
+			s := drossel.Run(t, "", strings.Fields(line)...)
+			if s.Code != cli.ExitNo || s.Stdout != "" || !strings.Contains(s.Stderr, `unknown command "nosuch"`) {
 				t.Errorf("%s: %+v", line, s)
 			}
 		}
-		if s := drossel(t, "", strings.Fields("help"+path)...); s.code != cli.ExitYes || !strings.HasPrefix(s.out, cmd.Short) {
+		if s := drossel.Run(t, "", strings.Fields("help"+path)...); s.Code != cli.ExitYes ||
+			!strings.HasPrefix(s.Stdout, cmd.Short) {
 			t.Errorf("help%s: %+v", path, s)
 		}
 	})
@@ -148,11 +151,11 @@ func TestServeFlagsAreGrouped(t *testing.T) {
 func TestServeHelpTopics(t *testing.T) {
 	described := func(args ...string) (flags []string) {
 		t.Helper()
-		s := drossel(t, "", args...)
-		if s.code != cli.ExitYes {
+		s := drossel.Run(t, "", args...)
+		if s.Code != cli.ExitYes {
 			t.Fatalf("%s: %+v", args, s)
 		}
-		for _, m := range regexp.MustCompile(`(?m)^  --([a-z-]+)`).FindAllStringSubmatch(s.out, -1) {
+		for _, m := range regexp.MustCompile(`(?m)^  --([a-z-]+)`).FindAllStringSubmatch(s.Stdout, -1) {
 			flags = append(flags, m[1])
 		}
 		return flags
@@ -164,7 +167,7 @@ func TestServeHelpTopics(t *testing.T) {
 		t.Error("the help of doctor serve lacks --json")
 	}
 
-	help := drossel(t, "", "serve", "--help").out
+	help := drossel.Run(t, "", "serve", "--help").Stdout
 	_, topics, _ := strings.Cut(help, "by topic:\n")
 	var byTopic []string
 	for _, m := range regexp.MustCompile(`(?m)^  ([a-z]+) `).FindAllStringSubmatch(topics, -1) {
@@ -179,16 +182,16 @@ func TestServeHelpTopics(t *testing.T) {
 		}
 	})
 
-	s := drossel(t, "", "serve", "--help", "nosuch")
-	if s.code != cli.ExitNo || s.out != "" || !strings.Contains(s.errors, "use node, listener, cluster,") {
+	s := drossel.Run(t, "", "serve", "--help", "nosuch")
+	if s.Code != cli.ExitNo || s.Stdout != "" || !strings.Contains(s.Stderr, "use node, listener, cluster,") {
 		t.Errorf("an unknown topic: %+v", s)
 	}
 }
 
 func TestEveryCommandHasJSON(t *testing.T) {
-	walk(root(), func(cmd *cobra.Command) {
+	cli.Walk(root(), func(cmd *cobra.Command) {
 		path := cmd.CommandPath()
-		_, isGroup := cmd.Annotations[withoutSettings]
+		isGroup := cmd.HasSubCommands() && !cmd.LocalNonPersistentFlags().HasFlags()
 		if isGroup || path == "drossel serve" || path == "drossel help" || strings.HasPrefix(path, "drossel completion") {
 			return
 		}
@@ -200,7 +203,7 @@ func TestEveryCommandHasJSON(t *testing.T) {
 
 func TestOnlyAuditedCommandsOfferReason(t *testing.T) {
 	var offering []string
-	walk(root(), func(cmd *cobra.Command) {
+	cli.Walk(root(), func(cmd *cobra.Command) {
 		if strings.Contains(cli.Help(cmd), "\n  --reason ") {
 			offering = append(offering, strings.TrimPrefix(cmd.CommandPath(), "drossel "))
 		}
@@ -214,4 +217,16 @@ func TestOnlyAuditedCommandsOfferReason(t *testing.T) {
 	if got := strings.Join(offering, ", "); got != want {
 		t.Errorf("--reason is offered by %s", got)
 	}
+}
+
+func TestPolicyCommand(t *testing.T) {
+	s := drossel.Run(t, "", "policy")
+	for _, want := range []string{"init", "validate", "explain", "test", "schema", "no node needed"} {
+		if s.Code != cli.ExitYes || !strings.Contains(s.Stdout, want) {
+			t.Errorf("%q is missing: %+v", want, s)
+		}
+	}
+	drossel.Run(t, "", "policy", "vaildate").Want(t, commandtest.Result{Code: cli.ExitNo, Stdout: "", Stderr: "drossel: unknown command \"vaildate\" for \"drossel policy\": did you mean validate?\n"})
+	drossel.Run(t, "", "policy", "zzzzzzzz").Want(t, commandtest.Result{Code: cli.ExitNo, Stdout: "", Stderr: "drossel: unknown command \"zzzzzzzz\" for \"drossel policy\"\n" +
+		"Run \"drossel policy --help\" for its commands\n"})
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/monitorcmd"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/demo"
 	"github.com/drossel-dev/drossel/cmd/internal/english"
 )
@@ -35,12 +37,12 @@ Exit codes: 0 the limits held, 1 requests were over-admitted or got no answer.`,
   drossel demo --duration 20s --verbose`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			p := newProgress(os.Stderr)
+			p := output.NewProgress(os.Stderr)
 			r, err := demo.Run(cmd.Context(), demo.Options{Duration: duration, Progress: func(now demo.Progress) {
-				p.show("%4.1f s: %d nodes, %d checks, %d admitted",
+				p.Show("%4.1f s: %d nodes, %d checks, %d admitted",
 					now.Elapsed.Seconds(), now.Nodes, now.Checks, now.Admitted)
 			}})
-			p.end()
+			p.End()
 			if errors.Is(err, demo.ErrDuration) {
 				return fmt.Errorf("--duration: %w", err)
 			}
@@ -77,7 +79,7 @@ func printSummary(out io.Writer, r *demo.Report) error {
 	line("Sent %s requests in %.1f s, spread over all nodes.", english.Number(r.Checks), r.Seconds)
 	line("Halfway through, killed node %s, which was counting for %d of these customers.", r.Killed, r.Lost)
 	line("The other nodes took over from their replicas after %s, and kept answering meanwhile.",
-		formatSeconds(r.OwnerlessSecs))
+		output.FormatSeconds(r.OwnerlessSecs))
 	line("")
 	line("Admitted:       %s requests; the limits allow %s", english.Number(r.Admitted),
 		english.Number(r.Bound-r.AllowanceCrash-r.AllowanceRule))
@@ -130,7 +132,7 @@ killed node may have admitted since it last replicated (about 0.1 s), and what f
 admitted. The margin counts as used where a key got more than burst + rate x time in any
 interval.
 `,
-		r.HotLeases.Out, r.HotLeases.Lendable, cmp.Or(holders(&r.HotLeases), "no holders"),
+		r.HotLeases.Out, r.HotLeases.Lendable, cmp.Or(monitorcmd.FormatHolders(&r.HotLeases), "no holders"),
 		r.LeaseMessages, float64(r.LeaseMessages)/float64(max(r.Admitted, 1)))
 	return err
 }

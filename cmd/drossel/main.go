@@ -4,17 +4,25 @@ package main
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"os"
 	"os/signal"
 	"syscall"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
+	"golang.org/x/term"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
-	"github.com/drossel-dev/drossel/cmd/internal/settings"
+	"github.com/drossel-dev/drossel/cmd/internal/command"
+	"github.com/drossel-dev/drossel/cmd/internal/command/accesscmd"
+	"github.com/drossel-dev/drossel/cmd/internal/command/checkcmd"
+	"github.com/drossel-dev/drossel/cmd/internal/command/clustercmd"
+	"github.com/drossel-dev/drossel/cmd/internal/command/migratecmd"
+	"github.com/drossel-dev/drossel/cmd/internal/command/monitorcmd"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/overridecmd"
+	"github.com/drossel-dev/drossel/cmd/internal/command/policycmd"
+	"github.com/drossel-dev/drossel/cmd/internal/command/usagecmd"
+	"github.com/drossel-dev/drossel/cmd/internal/command/versions"
 )
 
 func main() {
@@ -22,33 +30,8 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
 	addBallast()
-	os.Exit(execute(ctx, escapeOutput(root())))
+	os.Exit(command.Execute(ctx, escapeOutput(root())))
 }
-
-// execute runs a command, prints its error, and returns its exit code.
-func execute(ctx context.Context, cmd *cobra.Command) int {
-	ran, err := cmd.ExecuteContextC(ctx)
-	if err == nil && ran.Flags().Changed("help") {
-		_, err = helpText(ran) // with --help, cobra does not validate arguments
-	}
-	if err == nil {
-		return cli.ExitYes
-	}
-	if err.Error() != "" {
-		fmt.Fprintln(cmd.ErrOrStderr(), "drossel:", err)
-	}
-	if e, ok := errors.AsType[*cli.ExitError](err); ok {
-		return e.Code
-	}
-	if _, ok := ran.Annotations[exitIsDecision]; ok {
-		return cli.ExitUnknown
-	}
-	return cli.ExitNo
-}
-
-// exitIsDecision annotates a command whose ExitNo is a decision, so invalid input must exit with
-// ExitUnknown.
-const exitIsDecision = "decides"
 
 func root() *cobra.Command {
 	cmd := &cobra.Command{
@@ -68,61 +51,35 @@ no answer. The commands check, reserve, settle and cancel exit with 2 on invalid
   drossel serve                          # run a single node on loopback
   drossel check api ann --limit 3/min    # check a request against an inline limit
   drossel policy init --for api          # create a policy file`,
-		Version:           version(),
-		SilenceUsage:      true,
-		SilenceErrors:     true,
-		PersistentPreRunE: applySettings,
+		Version: versions.Line(),
 	}
 	cmd.SetVersionTemplate("{{.Version}}\n")
-	cmd.PersistentFlags().String("config", "", "read flag values from a YAML `FILE`")
 	addCommands(cmd)
+	command.Prepare(cmd)
 	return cmd
 }
 
-// onCommandLine marks the flags that were set on the command line, rather than by a file or the
-// environment.
-const onCommandLine = "on the command line"
-
-// applySettings fills in the flags that the command line has not set.
-func applySettings(cmd *cobra.Command, _ []string) error {
-	if _, skip := cmd.Annotations[withoutSettings]; skip || cmd.RunE == nil { // cobra's help command has no RunE
-		return nil
-	}
-	cmd.Flags().Visit(func(f *pflag.Flag) {
-		_ = cmd.Flags().SetAnnotation(f.Name, onCommandLine, nil)
-	})
-	from := settings.Sources{Environ: cleanEnviron(os.Environ()), Elsewhere: allFlagNames(cmd)}
-	from.File, _ = cmd.Flags().GetString("config")
-	if from.File == "" {
-		from.File = settings.Lookup(from.Environ, settings.Prefix+"CONFIG")
-	}
-	if from.File != "" {
-		text, err := os.ReadFile(from.File)
-		if err != nil {
-			return cli.Unknown(fmt.Errorf("read the settings: %w", err))
-		}
-		from.Text = text
-	}
-	warnings, err := settings.Apply(cmd.Flags(), from)
-	for _, w := range warnings {
-		fmt.Fprintln(os.Stderr, "drossel: warning:", w)
-	}
-	if err != nil {
-		return err
-	}
-	return setConnection(cmd)
+// addCommands adds all commands to root, in the groups and the order of its help.
+func addCommands(root *cobra.Command) {
+	cli.AddGroup(root, "Get started", demoCommand(), serveCommand(), monitorcmd.Status())
+	cli.AddGroup(root, "Limit requests", checkcmd.Check(), checkcmd.Reserve(), checkcmd.Settle(), checkcmd.Cancel())
+	cli.AddGroup(root, "Configure limits and access", policycmd.Command(), overridecmd.Command(), accesscmd.Breaker(),
+		accesscmd.Customer(), accesscmd.APIKey(), accesscmd.Credit(), accesscmd.Token())
+	cli.AddGroup(root, "Monitor and troubleshoot", monitorcmd.Top(), monitorcmd.Why(), usagecmd.Usage(),
+		usagecmd.Reset(), monitorcmd.Doctor(), monitorcmd.Audit(), monitorcmd.Leases(), usagecmd.Meter())
+	cli.AddGroup(root, "Manage the cluster", monitorcmd.Members(), monitorcmd.Ring(), clustercmd.Upgrade(),
+		clustercmd.Secret(), clustercmd.State(), usagecmd.ForgetKey())
+	cli.AddGroup(root, "Evaluate and migrate", migratecmd.Replay(), migratecmd.Redis(), migratecmd.Differences())
+	cli.AddGroup(root, "Other commands", versionCommand())
+	root.SetCompletionCommandGroupID("Other commands")
 }
 
-// given reports whether the command line has set a flag.
-func given(cmd *cobra.Command, name string) bool {
-	_, ok := cmd.Flags().Lookup(name).Annotations[onCommandLine]
-	return ok
-}
-
-// allFlagNames lists the flags of all commands, which share the environment and the settings file.
-func allFlagNames(cmd *cobra.Command) (names []string) {
-	walk(cmd.Root(), func(other *cobra.Command) {
-		other.LocalFlags().VisitAll(func(f *pflag.Flag) { names = append(append(names, f.Name), settings.Aliases(f)...) })
-	})
-	return names
+// escapeOutput makes cmd escape control characters on stderr, and on stdout if that is a terminal.
+// Output to a file or a pipe is unchanged.
+func escapeOutput(cmd *cobra.Command) *cobra.Command {
+	cmd.SetErr(output.EscapeWriter{Writer: os.Stderr})
+	if term.IsTerminal(int(os.Stdout.Fd())) {
+		cmd.SetOut(output.EscapeWriter{Writer: os.Stdout})
+	}
+	return cmd
 }

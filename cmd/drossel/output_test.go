@@ -2,153 +2,21 @@ package main
 
 import (
 	"encoding/json"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/cmd/drossel/admin"
-	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/node"
 )
 
-func policiesWithRate(rate string) string {
-	return "version: 1\npolicies:\n  api: {key: [user], limits: [{rate: " + rate + "}]}\n"
-}
-
-// liveNode starts a node whose own policies are text, if any, and points all commands at it. It
-// changes to a directory with the files six.yaml, seven.yaml and bad.yaml. The function that it
-// returns runs a command, and checks its exit code and parts of its output.
-func liveNode(t *testing.T, text string) func(line string, code int, parts ...string) said {
-	t.Helper()
-	cfg := node.Config{KeepDenials: time.Hour}
-	var err error
-	if text != "" {
-		if cfg.Policies, err = policy.Parse("limits.yaml", []byte(text)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	n, err := node.New(cfg)
-	if err == nil {
-		err = n.Start(t.Context())
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { n.Close() })
-	handler, err := admin.Handler(n, admin.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	server := httptest.NewServer(handler)
-	t.Cleanup(server.Close)
-	t.Setenv("DROSSEL_ADDR", server.URL)
-	folder(t, map[string]string{
-		"six.yaml": policiesWithRate("6/h"), "seven.yaml": policiesWithRate("7/h"), "bad.yaml": policiesWithRate("x"),
-	})
-	return func(line string, code int, parts ...string) said {
-		t.Helper()
-		s := drossel(t, "", strings.Fields(line)...)
-		if s.code != code {
-			t.Errorf("%s: want the exit code %d: %+v", line, code, s)
-		}
-		for _, part := range parts {
-			if !strings.Contains(s.out+s.errors, part) {
-				t.Errorf("%s: want %q: %+v", line, part, s)
-			}
-		}
-		return s
-	}
-}
-
-func TestRollbackReturnsToOwnPolicies(t *testing.T) {
-	run := liveNode(t, policiesWithRate("60/min"))
-	run("policy rollback", cli.ExitNo, "no policies have been applied")
-	run("policy apply six.yaml", cli.ExitYes)
-	run("policy apply seven.yaml", cli.ExitYes)
-	run("policy rollback --to 9", cli.ExitNo, "policy history", "policy withdraw")
-	run("policy rollback", cli.ExitYes)
-	run("check api a", cli.ExitYes, " of 6 left")
-	run("policy rollback", cli.ExitYes, "their own policies")
-	run("check api b", cli.ExitYes, " of 60 left")
-
-	// Repeating the command must not bring back what it has undone.
-	run("policy rollback", cli.ExitNo, "already use their own policies")
-	run("policy apply seven.yaml", cli.ExitYes)
-	run("policy rollback", cli.ExitYes, "their own policies")
-	run("policy rollback", cli.ExitNo, "already use their own policies")
-	run("check api c", cli.ExitYes, " of 60 left")
-	run("policy rollback --to 1", cli.ExitYes)
-	run("check api d", cli.ExitYes, " of 6 left")
-}
-
-func TestRollbackNeverRemovesAllLimits(t *testing.T) {
-	run := liveNode(t, "")
-	run("policy list", cli.ExitYes, "no policies found")
-	run("policy apply six.yaml", cli.ExitYes)
-	run("policy rollback", cli.ExitNo, "drossel policy withdraw")
-	run("check api a", cli.ExitYes, " of 6 left")
-}
-
-func TestApplyDryRun(t *testing.T) {
-	run := liveNode(t, policiesWithRate("7/h"))
-	run("policy apply six.yaml --dry-run", cli.ExitYes, "-  api: {key: [user], limits: [{rate: 7/h}]}", "+  api: ")
-	run("policy apply seven.yaml --dry-run", cli.ExitYes, "already in effect")
-	run("policy apply bad.yaml --dry-run", cli.ExitNo, "bad.yaml:3:")
-	run("check api a", cli.ExitYes, " of 7 left")
-	run("policy get 1", cli.ExitNo)
-}
-
-func TestWhySuggestsLatest(t *testing.T) {
-	run := liveNode(t, policiesWithRate("1/h"))
-	run("why acme", cli.ExitNo, "--latest")
-	run("why customer", cli.ExitNo, "--latest")
-	if s := run("why --latest acme", cli.ExitNo); strings.Contains(s.errors, "add --latest") {
-		t.Errorf("%+v", s)
-	}
-}
-
-func TestBucketThatTakesCenturies(t *testing.T) {
-	run := liveNode(t, policiesWithRate("1/3650d, burst: 1000"))
-	run("check api ann --cost 1000", cli.ExitYes, "full in more than 292 years")
-	run("check api ann --cost 900", cli.ExitNo, "retry after more than 292 years")
-	for _, line := range []string{"why --latest ann", "usage api ann", "top --once"} {
-		if s := run(line, cli.ExitYes); regexp.MustCompile(`\s-\d`).MatchString(s.out) {
-			t.Errorf("%s has a negative number:\n%s", line, s.out)
-		}
-	}
-}
-
-func TestStatus(t *testing.T) {
-	run := liveNode(t, policiesWithRate("60/min"))
-	run("status", cli.ExitYes, " healthy\n", "1 active", "Open breakers:  none")
-	run("breaker open api", cli.ExitYes)
-	run("status --json", cli.ExitYes, `"healthy":true`, `"members":{"active":1}`, `"open_breakers":["api"]`)
-	run("policy list", cli.ExitYes, "NAME", "api   user  api")
-
-	// A member does not answer.
-	stub := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		switch r.URL.Path {
-		case "/v1/members":
-			json.NewEncoder(w).Encode([]node.MemberStatus{{ID: "n2", State: "lost", Listed: true}})
-		case "/v1/upgrade": // as in the previous release
-			http.Error(w, `{"error":{"message":"no such path"}}`, http.StatusNotFound)
-		default:
-			io.WriteString(w, "{}")
-		}
-	}))
-	run("status --addr "+stub.URL, cli.ExitNo, "unhealthy: n2 ", "1 lost")
-	stub.Close()
-	run("status --addr "+stub.URL, cli.ExitUnknown)
-}
-
 func TestJSONOutput(t *testing.T) {
-	run := liveNode(t, policiesWithRate("60/min"))
+	run := drossel.LiveNode(t, commandtest.PoliciesWithRate("60/min"))
 	hash := policy.HashKey("k").String()
 	for name, text := range map[string]string{
 		"overrides.csv": "policy,key,rate\napi,bob,5/s\n", "keys.csv": "hash,user\n" + hash + ",ann\n",
@@ -159,7 +27,7 @@ func TestJSONOutput(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if s := drossel(t, "k\n", "api-key", "hash", "--json"); s.out != `{"hash":"`+hash+"\"}\n" {
+	if s := drossel.Run(t, "k\n", "api-key", "hash", "--json"); s.Stdout != `{"hash":"`+hash+"\"}\n" {
 		t.Errorf("api-key hash: %+v", s)
 	}
 	for _, c := range []struct {
@@ -198,8 +66,60 @@ func TestJSONOutput(t *testing.T) {
 		{"secret add secret", 0, `"step":1`},
 		{"members list", 0, `"state":"active"`},
 	} {
-		if s := run(c.line+" --json", c.code, c.part); !json.Valid([]byte(s.out)) {
-			t.Errorf("%s: stdout is not JSON: %s", c.line, s.out)
+		if s := run(c.line+" --json", c.code, c.part); !json.Valid([]byte(s.Stdout)) {
+			t.Errorf("%s: stdout is not JSON: %s", c.line, s.Stdout)
+		}
+	}
+}
+
+// TestTablesFit: whatever the names and numbers are, a table fits a terminal, and nothing of it is lost with --wide.
+func TestTablesFit(t *testing.T) {
+	name := func(of string) string { return of + "-" + strings.Repeat("very.long.", 12) + "example.internal:17946" }
+	large, seconds := int64(1)<<53, 987654321.987
+	member := node.MemberStatus{
+		ID: name("n1"), State: "leaving", Peer: name("peer"), Link: "connecting", Listed: true, HeardSecs: &seconds, AcknowledgedSecs: &seconds,
+		Status: &node.Status{
+			ID: name("n1"), Epoch: "0123456789abcdef", Partitions: 65536, Copies: 65536, Groups: int(large), Incarnation: uint64(large), UptimeSecs: seconds,
+			Policies: "file /etc/" + name("limits") + " (08c13fd2)", AuthoritySecs: &seconds,
+		},
+	}
+	silent := member
+	silent.Status, silent.Error = nil, "the connection to "+name("n1")+" was refused, and it will be tried again"
+	move := node.PartitionMove{Partition: 65535, How: "received", From: name("n2"), AgoSecs: seconds}
+	ring := node.RingStatus{
+		Node: name("n1"), Epoch: "0123456789abcdef", Parameters: "partitions=65536 replication=100 load=1.25 hash=xxhash64 layout=consistent-v1.0.0",
+		Members: []node.RingShare{{ID: name("n1"), Partitions: 65536, Share: 1, Placed: 65536, Copies: 65536, FailsOver: map[string]int{name("n2"): 30000, name("n3"): 30000}}},
+		Here:    &node.RingHere{}, Moves: &node.RingMoves{Last: []node.PartitionMove{move}},
+	}
+	group := node.LeasedGroup{
+		Policy: strings.Repeat("p", 128), Key: strings.Repeat("鍵", 300), Owner: name("n1"), Out: large, Lendable: large, Burst: large, RenewalRate: 123456.7,
+		Holders: []node.LeaseHolder{{Node: name("n2"), Lent: large, DenySecs: seconds}, {Node: name("n3"), Lent: large}},
+	}
+	edition := node.Edition{Number: 1234567, Digest: strings.Repeat("a", 64), Name: name("limits"), Node: name("n1"), Time: time.Unix(1e9, 0), Back: 1234566}
+	answers := map[string]any{
+		"/v1/members": []node.MemberStatus{member, silent}, "/v1/ring": ring, "/v1/leases": node.LeasesStatus{Node: "n1", Groups: []node.LeasedGroup{group}},
+		"/v1/ring/partitions":  []node.PartitionStatus{{Partition: 65535, Here: "claimed", Owner: name("n1"), Term: 1 << 60, Placed: name("n2"), CopyAt: name("n3"), Last: &move}},
+		"/v1/policies/history": map[string]any{"node": "n1", "editions": []node.Edition{edition}},
+		"/v1/limits": map[string]any{"keys": []any{map[string]any{
+			"policy": strings.Repeat("p", 128), "parts": []string{name("acme"), name("model")}, "limits": map[string]any{"tier": strings.Repeat("gold ", 50)},
+		}}},
+	}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { json.NewEncoder(w).Encode(answers[r.URL.Path]) }))
+	defer server.Close()
+	for _, command := range []string{"members", "ring", "ring partitions", "leases", "policy history", "limits list"} {
+		args := append(strings.Fields(command), "--addr", server.URL)
+		table := drossel.Run(t, "", args...).Stdout
+		table, _, _ = strings.Cut(table, "\nwarning: ") // which are sentences
+		if strings.Count(table, "\n") < 2 {
+			t.Errorf("%s prints %q", command, table)
+		}
+		for line := range strings.Lines(table) {
+			if n := output.DisplayWidth(strings.TrimSuffix(line, "\n")); n > 100 {
+				t.Errorf("%s: %d columns:\n%s", command, n, line)
+			}
+		}
+		if wide := drossel.Run(t, "", append(args, "--wide")...).Stdout; strings.Contains(wide, "…") || !strings.Contains(wide, "very.long.very.long.very.long.very.long.very.long") {
+			t.Errorf("%s --wide:\n%s", command, wide)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/monitorcmd"
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
 )
 
@@ -37,7 +38,7 @@ func TestCLIReference(t *testing.T) {
 
 // documented calls visit for our own commands, and not for those that cobra adds.
 func documented(root *cobra.Command, visit func(*cobra.Command)) {
-	walk(root, func(cmd *cobra.Command) {
+	cli.Walk(root, func(cmd *cobra.Command) {
 		if path := cmd.CommandPath(); path != "drossel help" && !strings.HasPrefix(path, "drossel completion") {
 			visit(cmd)
 		}
@@ -83,7 +84,7 @@ func reference(root *cobra.Command) string {
 		}
 	})
 	b.WriteString("\n## Connection flags\n\nEvery command that calls a node takes these.\n")
-	writeFlags(&b, cli.FlagGroups(statusCommand())[1])
+	writeFlags(&b, cli.FlagGroups(monitorcmd.Status())[1])
 	writeAliases(&b, root)
 	return b.String()
 }
@@ -100,9 +101,10 @@ func writeAliases(b *strings.Builder, root *cobra.Command) {
 	b.WriteString("\n## Aliases\n\nHelp does not show these names. Those of flags also work in settings files and " +
 		"the environment.\n`ls` works for `list`, `create` for `new`, and `remove` and `delete` for `rm`.\n\n" +
 		"| Alias | Name |\n|---|---|\n")
+	synonyms := map[string]int{"list": 1, "new": 1, "rm": 2} // those above, which end the aliases of a command
 	seen := map[string]bool{}
 	documented(root, func(cmd *cobra.Command) {
-		for _, alias := range cmd.Aliases[:len(cmd.Aliases)-len(synonyms[cmd.Name()])] {
+		for _, alias := range cmd.Aliases[:len(cmd.Aliases)-synonyms[cmd.Name()]] {
 			fmt.Fprintf(b, "| `%s %s` | `%s` |\n", cmd.Parent().CommandPath(), alias, cmd.CommandPath())
 		}
 		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
@@ -121,7 +123,7 @@ func unindent(text string) string { return regexp.MustCompile(`(?m)^  `).Replace
 // literal matches commands, flags, variables, URLs and words that Markdown would change.
 var literal = sync.OnceValue(func() *regexp.Regexp {
 	var commands []string
-	walk(root(), func(cmd *cobra.Command) {
+	cli.Walk(root(), func(cmd *cobra.Command) {
 		commands = append(commands, strings.ReplaceAll(cmd.CommandPath(), " ", `\s`))
 	})
 	re := regexp.MustCompile(`(` + strings.Join(commands[1:], "|") + `)(\s--[a-z-]+)?|--[a-z][a-z0-9-]*|` +

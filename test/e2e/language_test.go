@@ -38,7 +38,7 @@ func TestLanguageOfReleases(t *testing.T) {
 		t.Run(release.Name(commit), func(t *testing.T) {
 			t.Parallel()
 			if r := run(t, "policy", "validate", "--for", commit, file(t, "old.yaml", burstOf(1))); r.code != 0 {
-				t.Fatalf("%s\nif its level is not known, add it to releases in cmd/drossel/policyfor.go", r.stderr)
+				t.Fatalf("%s\nif its level is not known, add it to releases in cmd/internal/command/versions/level.go", r.stderr)
 			}
 			old, compared := command{program: released(t, commit)}, 0
 			for i, text := range texts {

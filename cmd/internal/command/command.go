@@ -1,6 +1,8 @@
-package main
+package command
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,19 +14,13 @@ import (
 
 func init() { cobra.EnableCommandSorting = false }
 
-// addCommands adds all commands to root, in the groups and the order of its help.
-func addCommands(root *cobra.Command) {
-	addGroup(root, "Get started", demoCommand(), serveCommand(), statusCommand())
-	addGroup(root, "Limit requests", checkCommand(), reserveCommand(), settleCommand(), cancelCommand())
-	addGroup(root, "Configure limits and access", policyCommand(), overrideCommand(), breakerCommand(), customerCommand(),
-		apiKeyCommand(), creditCommand(), tokenCommand())
-	addGroup(root, "Monitor and troubleshoot", topCommand(), whyCommand(), usageCommand(), resetCommand(), doctorCommand(),
-		auditCommand(), leasesCommand(), meterCommand())
-	addGroup(root, "Manage the cluster", membersCommand(), ringCommand(), upgradeCommand(), secretCommand(), stateCommand(),
-		forgetKeyCommand())
-	addGroup(root, "Evaluate and migrate", replayCommand(), redisCommand(), differencesCommand())
-	addGroup(root, "Other commands", versionCommand())
-	root.SetCompletionCommandGroupID("Other commands")
+// Prepare completes a root command to which all commands have been added. It gives them settings,
+// help, completion, aliases, and the same errors for invalid arguments.
+func Prepare(root *cobra.Command) {
+	root.SilenceUsage = true
+	root.SilenceErrors = true
+	root.PersistentPreRunE = applySettings
+	root.PersistentFlags().String("config", "", "read flag values from a YAML `FILE`")
 	root.InitDefaultCompletionCmd()
 	root.InitDefaultHelpCmd()
 	help, _, _ := root.Find([]string{"help"})
@@ -35,10 +31,10 @@ func addCommands(root *cobra.Command) {
 		}
 		return nil
 	}
-	walk(root, standardize)
+	cli.Walk(root, standardize)
 
 	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) {
-		if text, err := helpText(cmd); err == nil { // execute reports the error
+		if text, err := helpText(cmd); err == nil { // Execute reports the error
 			fmt.Fprint(cmd.OutOrStdout(), text)
 		}
 	})
@@ -59,23 +55,6 @@ func helpText(cmd *cobra.Command) (string, error) {
 		return cli.TopicHelp(cmd, cmd.Flags().Arg(0))
 	}
 	return cli.Help(cmd), nil
-}
-
-// addGroup adds commands to parent, whose help lists them under title.
-func addGroup(parent *cobra.Command, title string, commands ...*cobra.Command) {
-	parent.AddGroup(&cobra.Group{ID: title, Title: title})
-	for _, cmd := range commands {
-		cmd.GroupID = title
-		parent.AddCommand(cmd)
-	}
-}
-
-// walk calls visit for cmd and all commands below it.
-func walk(cmd *cobra.Command, visit func(*cobra.Command)) {
-	visit(cmd)
-	for _, c := range cmd.Commands() {
-		walk(c, visit)
-	}
 }
 
 // synonyms maps our verbs to those of other tools, which are accepted as aliases.
@@ -128,4 +107,25 @@ func noSubcommand(cmd *cobra.Command, args []string) error {
 			strings.Join(near, " or "))
 	}
 	return fmt.Errorf("unknown command %q for %q\nRun \"%[2]s --help\" for its commands", args[0], cmd.CommandPath())
+}
+
+// Execute runs a command, prints its error, and returns its exit code.
+func Execute(ctx context.Context, cmd *cobra.Command) int {
+	ran, err := cmd.ExecuteContextC(ctx)
+	if err == nil && ran.Flags().Changed("help") {
+		_, err = helpText(ran) // with --help, cobra does not validate arguments
+	}
+	if err == nil {
+		return cli.ExitYes
+	}
+	if err.Error() != "" {
+		fmt.Fprintln(cmd.ErrOrStderr(), "drossel:", err)
+	}
+	if e, ok := errors.AsType[*cli.ExitError](err); ok {
+		return e.Code
+	}
+	if _, ok := ran.Annotations[cli.ExitIsDecision]; ok {
+		return cli.ExitUnknown
+	}
+	return cli.ExitNo
 }

@@ -11,5 +11,6 @@
 // It also exports the HTTP responses that it defines itself, so that commands can decode them.
 //
 // It does not decide requests (package node does), implement protocols (the packages under
-// transport do), or define commands and read configuration files (cmd/drossel does).
+// transport do), or define commands and read configuration files (cmd/drossel and
+// cmd/internal/command do).
 package server

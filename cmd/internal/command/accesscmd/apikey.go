@@ -1,4 +1,4 @@
-package main
+package accesscmd
 
 import (
 	"bufio"
@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"unicode/utf8"
 
@@ -13,10 +14,14 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/bulk"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/sheet"
 )
 
-func apiKeyCommand() *cobra.Command {
+// APIKey returns the command "drossel api-key".
+func APIKey() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "api-key",
 		Short: "Manage your customers' API keys",
@@ -66,12 +71,12 @@ its hash.`,
 				if !utf8.ValidString(key) {
 					return fmt.Errorf("line %d is not UTF-8: save the keys as UTF-8 text", line)
 				}
-				if err := checkVisible(key); err != nil {
+				if err := bulk.CheckVisible(key); err != nil {
 					return fmt.Errorf("line %d %w", line, err)
 				}
 				found = true
 				hash := policy.HashKey(key).String()
-				if err := printResult(cmd, map[string]string{"hash": hash}, "%s\n", hash); err != nil {
+				if err := output.PrintResult(cmd, map[string]string{"hash": hash}, "%s\n", hash); err != nil {
 					return err
 				}
 			}
@@ -84,7 +89,7 @@ its hash.`,
 			return nil
 		},
 	}
-	addExplicitJSON(cmd)
+	output.AddExplicitJSONFlag(cmd)
 	return cmd
 }
 
@@ -103,26 +108,27 @@ type apiKeyChange struct {
 }
 
 // printWriteWarnings prints why a change may be ineffective or get lost.
-func printWriteWarnings(cmd *cobra.Command, r *writeResult) {
+func printWriteWarnings(cmd *cobra.Command, r *remote.WriteResult) {
 	if r.Warning != "" {
-		fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning:", printable(r.Warning))
+		fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning:", output.Printable(r.Warning))
 	}
 	if !r.Kept && !r.Copied {
-		fmt.Fprintf(cmd.ErrOrStderr(), notDurable, r.Owner)
+		fmt.Fprintf(cmd.ErrOrStderr(), remote.NotDurable, r.Owner)
 	}
 }
 
 // changeAPIKey sends one key and prints the result. plain is the key itself if it is new, and done is
 // the verb that reports success.
 func changeAPIKey(cmd *cobra.Command, addr string, k apiKeyChange, plain, done string) error {
-	if k.Name != "" && !given(cmd, "name") { // the setting of that name is the node's
+	if k.Name != "" && !cli.Given(cmd, "name") { // the setting of that name is the node's
 		k.Name = ""
 	}
 	item, err := json.Marshal(k)
 	if err != nil {
 		return err
 	}
-	results, err := client{addr}.postLines(cmd.Context(), "/v1/api-keys", []importLine{{item: item}}, false)
+	client := remote.Client{Addr: addr}
+	results, err := bulk.PostLines(cmd.Context(), client, "/v1/api-keys", []bulk.Line{{Item: item}}, false)
 	if err != nil {
 		return err
 	}
@@ -133,9 +139,9 @@ func changeAPIKey(cmd *cobra.Command, addr string, k apiKeyChange, plain, done s
 			return changeAPIKey(cmd, addr, k, plain, done)
 		}
 		if e.Code == "invalid_argument" || e.Code == "not_found" {
-			return errors.New(printable(e.Message))
+			return errors.New(output.Printable(e.Message))
 		}
-		return cli.Unknown(errors.New(printable(e.Message)))
+		return cli.Unknown(errors.New(output.Printable(e.Message)))
 	}
 	switch {
 	case k.Revoke && r.Unchanged:
@@ -143,29 +149,29 @@ func changeAPIKey(cmd *cobra.Command, addr string, k apiKeyChange, plain, done s
 			"Compute the hash with drossel api-key hash, or find it with drossel api-key list")
 	case k.Revoke && r.Warning != "":
 		return errors.New("the API key is removed, but requests with it are still admitted, " +
-			"except by the LLM proxy: " + printable(r.Warning))
+			"except by the LLM proxy: " + output.Printable(r.Warning))
 	case r.Unchanged:
-		done = alreadySet
+		done = remote.AlreadySet
 	}
-	printWriteWarnings(cmd, &r.writeResult)
+	printWriteWarnings(cmd, &r.WriteResult)
 	result := struct {
 		Key  string `json:"key,omitempty"`
 		Hash string `json:"hash"`
-		writeResult
-	}{plain, k.Hash, r.writeResult}
+		remote.WriteResult
+	}{plain, k.Hash, r.WriteResult}
 	result.ExpiresAt = k.ExpiresAt
-	text := fmt.Sprintf("%s at %s%s%s", done, r.Owner, r.durability(), untilText(k.ExpiresAt))
+	text := fmt.Sprintf("%s at %s%s%s", done, r.Owner, r.Durability(), output.UntilText(k.ExpiresAt))
 	if plain != "" {
 		fmt.Fprintln(cmd.ErrOrStderr(), text)
 		text = plain
 	}
-	return printResult(cmd, result, "%s\n", text)
+	return output.PrintResult(cmd, result, "%s\n", text)
 }
 
 func apiKeySetCommand() *cobra.Command {
 	var addr string
 	var k apiKeyChange
-	var expiry expiryFlags
+	var expiry remote.ExpiryFlags
 	cmd := &cobra.Command{
 		Use:   "set HASH",
 		Short: "Assign an existing key to a user, tenant or tier",
@@ -178,15 +184,15 @@ Exit codes: 0 set, 1 invalid input, 2 no node answered.`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			k.Hash = args[0]
-			if k.ExpiresAt, err = expiry.value(cmd); err != nil {
+			if k.ExpiresAt, err = expiry.Value(cmd); err != nil {
 				return err
 			}
 			return changeAPIKey(cmd, addr, k, "", "set")
 		},
 	}
 	addOwnerFlags(cmd, &k)
-	expiry.add(cmd, "the key stops working")
-	addChangeFlags(cmd, &addr)
+	expiry.Add(cmd, "the key stops working")
+	remote.AddChangeFlags(cmd, &addr)
 	return cmd
 }
 
@@ -215,7 +221,7 @@ it still works because the policy file lists it or the policies do not enforce a
 			return changeAPIKey(cmd, addr, apiKeyChange{Hash: args[0], Revoke: true}, "", "revoked")
 		},
 	}
-	addChangeFlags(cmd, &addr)
+	remote.AddChangeFlags(cmd, &addr)
 	return cmd
 }
 
@@ -235,12 +241,12 @@ func apiKeyListCommand() *cobra.Command {
 					return fmt.Errorf("--%s is empty: give a name, or omit the flag to list all keys", name)
 				}
 			}
-			out := wideOut{cmd.OutOrStdout()} // a shortened hash is useless
-			rows := newTable(out)
+			out := output.WideWriter{Writer: cmd.OutOrStdout()} // a shortened hash is useless
+			rows := output.NewTable(out)
 			if !asJSON {
 				fmt.Fprintln(rows, apiKeyHeader)
 			}
-			for keys, err := range (client{addr}).apiKeyPages(cmd.Context(), owner) {
+			for keys, err := range apiKeyPages(cmd.Context(), remote.Client{Addr: addr}, owner) {
 				if err != nil {
 					return err
 				}
@@ -261,8 +267,99 @@ func apiKeyListCommand() *cobra.Command {
 	cmd.Flags().StringVar(&owner.Tenant, "tenant", "", "list only the keys of the tenant `NAME`")
 	cmd.Flags().StringVar(&owner.User, "user", "", "list only the keys of the user `NAME`")
 	cmd.Flags().StringVar(&owner.Prefix, "tenant-prefix", "", "list only tenants that start with `PREFIX`")
-	addAddr(cmd, &addr)
+	remote.AddAddrFlags(cmd, &addr)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
-	addIgnoredWide(cmd)
+	output.AddIgnoredWideFlag(cmd)
+	return cmd
+}
+
+func apiKeyNewCommand() *cobra.Command {
+	var addr string
+	var k apiKeyChange
+	var expiry remote.ExpiryFlags
+	cmd := &cobra.Command{
+		Use:   "new",
+		Short: "Generate a key for a user or tenant, and print it once",
+		Long: `The nodes receive only the key's hash and its first characters, so it cannot be shown again.
+The key goes to stdout, and its hash, which drossel api-key rm takes, to stderr.
+
+Exit codes: 0 the key works, 1 invalid input, 2 no node answered.`,
+		Example: "  drossel api-key new --tenant acme --tier paid > acme.key",
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if k.User == "" && k.Tenant == "" && k.Tier == "" {
+				return errors.New("the key needs an owner: set --user, --tenant or --tier")
+			}
+			if k.ExpiresAt, err = expiry.Value(cmd); err != nil {
+				return err
+			}
+			var generated policy.APIKey
+			key := generated.Generate()
+			k.Hash, k.Hint = generated.Hash.String(), generated.Hint
+			return changeAPIKey(cmd, addr, k, key, "hash "+k.Hash+" set")
+		},
+	}
+	addOwnerFlags(cmd, &k)
+	expiry.Add(cmd, "the key stops working")
+	remote.AddChangeFlags(cmd, &addr)
+	return cmd
+}
+
+func apiKeyUpdateCommand() *cobra.Command {
+	var addr string
+	var k apiKeyChange
+	var expiry remote.ExpiryFlags
+	var permanent bool
+	cmd := &cobra.Command{
+		Use:   "update HASH",
+		Short: "Change some fields of a key",
+		Long: `Fields without a flag stay as they are. An empty value removes a field.
+
+Exit codes: 0 updated, 1 invalid input or no such key, 2 no node answered.`,
+		Example: "  drossel api-key update \"$(drossel api-key hash < key.txt)\" --name old --for 7d",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			hash, err := hashArgument(args[0])
+			if err != nil {
+				return err
+			}
+			body := make(map[string]any)
+			for flag, value := range map[string]string{"user": k.User, "tenant": k.Tenant, "tier": k.Tier, "name": k.Name} {
+				if cli.Given(cmd, flag) {
+					body[flag] = value
+				}
+			}
+			if cli.Given(cmd, "from") {
+				body["addresses"] = append([]string{}, k.Addresses...)
+			}
+			switch at, err := expiry.Value(cmd); {
+			case err != nil:
+				return err
+			case at != "" && permanent:
+				return errors.New("--permanent cannot be combined with --for or --until")
+			case at != "" || permanent:
+				body["expires_at"] = at
+			case len(body) == 0:
+				return errors.New("nothing to change: set a flag such as --tier, --name or --for")
+			}
+			var r struct {
+				Key policy.APIKey `json:"key"`
+				remote.WriteResult
+			}
+			client := remote.Client{Addr: addr}
+			err = client.AskWithin(cmd.Context(), remote.SlowTimeout, http.MethodPatch, "/v1/api-keys/"+hash.String(),
+				body, &r)
+			if err != nil {
+				return err
+			}
+			printWriteWarnings(cmd, &r.WriteResult)
+			return output.PrintResult(cmd, r, "updated at %s%s%s\n", r.Owner, r.Durability(),
+				output.UntilText(optionalTime(r.Key.ExpiresAt)))
+		},
+	}
+	addOwnerFlags(cmd, &k)
+	expiry.Add(cmd, "the key stops working")
+	cmd.Flags().BoolVar(&permanent, "permanent", false, "remove the key's expiry")
+	remote.AddChangeFlags(cmd, &addr)
 	return cmd
 }

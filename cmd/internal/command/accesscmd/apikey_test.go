@@ -1,14 +1,16 @@
-package main
+package accesscmd
 
 import (
 	"fmt"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/transport/web"
 )
@@ -31,11 +33,11 @@ func TestAPIKeyCommands(t *testing.T) {
 		server.Close()
 		n.Close()
 	})
-	run := func(stdin string, args ...string) said {
+	run := func(stdin string, args ...string) commandtest.Result {
 		t.Helper()
-		return drossel(t, stdin, append([]string{"api-key"}, args...)...)
+		return drossel.Run(t, stdin, append([]string{"api-key"}, args...)...)
 	}
-	hashes := strings.Fields(run("key1\n  Bearer key2 \n\nkey3", "hash").out)
+	hashes := strings.Fields(run("key1\n  Bearer key2 \n\nkey3", "hash").Stdout)
 	if len(hashes) != 3 || hashes[1] != policy.HashKey("key2").String() {
 		t.Fatalf("hashes: %q", hashes)
 	}
@@ -62,8 +64,8 @@ func TestAPIKeyCommands(t *testing.T) {
 		{"set " + hashes[0] + " --user ann --tier paid", 0, "nothing changed: already set at "},
 	} {
 		got := run("", append(strings.Fields(step.args), "--addr", server.URL)...)
-		if text := got.out + got.errors; got.code != step.code || !strings.Contains(text, step.want) || strings.Contains(text, "key9") {
-			t.Errorf("%s: exit code %d, want %d and %q:\n%s", step.args, got.code, step.code, step.want, text)
+		if text := got.Stdout + got.Stderr; got.Code != step.code || !strings.Contains(text, step.want) || strings.Contains(text, "key9") {
+			t.Errorf("%s: exit code %d, want %d and %q:\n%s", step.args, got.Code, step.code, step.want, text)
 		}
 	}
 	for key, want := range map[string]bool{"key1": true, "key3": false} {
@@ -103,12 +105,57 @@ func TestAPIKeyChangeWithoutEffect(t *testing.T) {
 			n.Close()
 		})
 		expect := func(want result, args ...string) {
-			got := drossel(t, "", append(args, "--addr", server.URL)...)
-			if got.code != want.code || !strings.Contains(got.out+got.errors, want.says) || strings.Contains(got.out, "revoked") {
+			got := drossel.Run(t, "", append(args, "--addr", server.URL)...)
+			if got.Code != want.code || !strings.Contains(got.Stdout+got.Stderr, want.says) ||
+				strings.Contains(got.Stdout, "revoked") {
 				t.Errorf("%s with %q: %+v, want %+v", args[1], section, got, want)
 			}
 		}
 		expect(want.set, "api-key", "set", hash, "--user", "ann")
 		expect(want.rm, "api-key", "rm", hash)
 	}
+}
+
+func TestAPIKeyNew(t *testing.T) {
+	drossel.LiveNode(t, commandtest.PoliciesWithRate("10/d"))
+	first := drossel.Run(t, "", "api-key", "new", "--tenant", "acme", "--tier", "paid")
+	second := drossel.Run(t, "", "api-key", "new", "--user", "ann")
+	if first.Code != 0 || !regexp.MustCompile(`^drk_\w{26,}\n$`).MatchString(first.Stdout) ||
+		first.Stdout == second.Stdout {
+		t.Fatalf("want two different keys, each alone on stdout: %+v, %+v", first, second)
+	}
+	key, hash := strings.TrimSpace(first.Stdout), policy.HashKey(first.Stdout).String()
+	list := drossel.Run(t, "", "api-key", "list", "--json").Stdout
+	if !strings.Contains(first.Stderr, hash) || !strings.Contains(list, hash+`","tenant":"acme","tier":"paid"`) {
+		t.Errorf("want the hash %s on stderr and in the list:\n%s%s", hash, first.Stderr, list)
+	}
+	if strings.Contains(first.Stderr+list+drossel.Run(t, "", "audit").Stdout, key) {
+		t.Error("the key is shown a second time")
+	}
+	for _, args := range [][]string{nil, {"--user", "ann", "--from", "here"}} {
+		if got := drossel.Run(t, "", append([]string{"api-key", "new"}, args...)...); got.Code != 1 ||
+			got.Stdout != "" {
+			t.Errorf("%q: %+v, want exit code 1 and no key", args, got)
+		}
+	}
+}
+
+func TestTemporaryKeyAndBreakerCommands(t *testing.T) {
+	run := drossel.LiveNode(t, `{version: 1, api_keys: {}, policies: {api: {key: [user], limits: [{rate: 1/h}],
+  tiers: {gold: {limits: [{rate: 100/h}]}}}}}`)
+	hash := policy.HashKey("key").String()
+	run("api-key new --user bob --for 30d", 0, ", until 2")
+	run("api-key set "+hash+" --user ann", 0)
+	run("api-key set "+hash+" --user ann --until 2200-01-31", 0, "was permanent, and now stops working")
+	run("api-key list", 0, "EXPIRES", "2200-01-31 00:00:00 UTC")
+	run("api-key get --json "+hash, 0, `"expires_at":"2200-01-31T00:00:00Z"`)
+	run("api-key set "+hash+" --user ann", 0, "had an expiry, and is now permanent")
+
+	run("breaker open api --until 2200-01-31", 0, "until 2200-01-31 00:00:00 UTC (then closed)")
+	run("breaker list --json", 0, `"expires_at":"2200-01-31T00:00:00Z"`)
+	run("check api ann", 1)
+	run("audit --json", 0, `"open until 2200-01-31T00:00:00Z"`, `"until 2200-01-31T00:00:00Z"`)
+	run("breaker open api", 0)
+	run("breaker open api --for 1h", 0, "(then open)", "so it stays open afterwards")
+	run("breaker close api --for 1h", 0, "api: closed", "(then open)")
 }

@@ -1,4 +1,4 @@
-package main
+package accesscmd
 
 import (
 	"context"
@@ -15,6 +15,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 )
 
 func apiKeyGetCommand() *cobra.Command {
@@ -33,20 +35,20 @@ Exit codes: 0 found, 1 unknown or revoked, 2 no node answered.`,
 			if err != nil {
 				return err
 			}
-			k, err := client{addr}.findAPIKey(cmd.Context(), hash)
+			k, err := findAPIKey(cmd.Context(), remote.Client{Addr: addr}, hash)
 			if err != nil {
 				return err
 			}
 			if asJSON {
-				return printJSON(cmd.OutOrStdout(), k)
+				return output.PrintJSON(cmd.OutOrStdout(), k)
 			}
-			rows := newTable(wideOut{cmd.OutOrStdout()})
+			rows := output.NewTable(output.WideWriter{Writer: cmd.OutOrStdout()})
 			fmt.Fprintln(rows, apiKeyHeader)
 			k.printRow(rows)
 			return rows.Flush()
 		},
 	}
-	addAddr(cmd, &addr)
+	remote.AddAddrFlags(cmd, &addr)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
 	return cmd
 }
@@ -79,8 +81,8 @@ func optionalTime(t time.Time) string {
 }
 
 // findAPIKey returns the key with this hash. As in a check, the policy file takes precedence.
-func (c client) findAPIKey(ctx context.Context, hash policy.KeyHash) (k apiKeyChange, err error) {
-	set, err := c.policies(ctx)
+func findAPIKey(ctx context.Context, c remote.Client, hash policy.KeyHash) (k apiKeyChange, err error) {
+	set, err := c.Policies(ctx)
 	if err != nil && !strings.Contains(err.Error(), "has the role customers") { // which sees only stored keys
 		return k, err
 	}
@@ -88,16 +90,16 @@ func (c client) findAPIKey(ctx context.Context, hash policy.KeyHash) (k apiKeyCh
 		return listedAPIKey(set.APIKey(hash)), nil
 	}
 	var page struct{ Keys []apiKeyChange }
-	err = c.ask(ctx, http.MethodGet, "/v1/api-keys?hash="+hash.String(), nil, &page)
+	err = c.Ask(ctx, http.MethodGet, "/v1/api-keys?hash="+hash.String(), nil, &page)
 	switch {
 	case err != nil && strings.Contains(err.Error(), `unknown parameter "hash"`):
-		return c.scanForAPIKey(ctx, hash)
+		return scanForAPIKey(ctx, c, hash)
 	case err != nil:
 		return k, err
 	case len(page.Keys) == 0:
 		return k, errNoAPIKey
 	case page.Keys[0].Hash != hash.String(): // a custom store has ignored the parameter
-		return c.scanForAPIKey(ctx, hash)
+		return scanForAPIKey(ctx, c, hash)
 	}
 	return page.Keys[0], nil
 }
@@ -105,8 +107,8 @@ func (c client) findAPIKey(ctx context.Context, hash policy.KeyHash) (k apiKeyCh
 var errNoAPIKey = errors.New("no API key has this hash, or it is revoked")
 
 // scanForAPIKey searches all stored keys, for nodes that cannot look one up.
-func (c client) scanForAPIKey(ctx context.Context, hash policy.KeyHash) (k apiKeyChange, err error) {
-	for keys, err := range c.apiKeyPages(ctx, policy.KeyQuery{}) {
+func scanForAPIKey(ctx context.Context, c remote.Client, hash policy.KeyHash) (k apiKeyChange, err error) {
+	for keys, err := range apiKeyPages(ctx, c, policy.KeyQuery{}) {
 		if err != nil {
 			return k, err
 		}
@@ -118,7 +120,7 @@ func (c client) scanForAPIKey(ctx context.Context, hash policy.KeyHash) (k apiKe
 }
 
 // apiKeyPages iterates over the pages of stored keys with an owner. It stops after an error.
-func (c client) apiKeyPages(ctx context.Context, owner policy.KeyQuery) iter.Seq2[[]apiKeyChange, error] {
+func apiKeyPages(ctx context.Context, c remote.Client, owner policy.KeyQuery) iter.Seq2[[]apiKeyChange, error] {
 	return func(yield func([]apiKeyChange, error) bool) {
 		query := url.Values{}
 		for name, value := range map[string]string{"tenant": owner.Tenant, "user": owner.User, "tenant_prefix": owner.Prefix} {
@@ -131,7 +133,7 @@ func (c client) apiKeyPages(ctx context.Context, owner policy.KeyQuery) iter.Seq
 				Keys []apiKeyChange
 				Next string
 			}
-			err := c.ask(ctx, http.MethodGet, "/v1/api-keys?"+query.Encode(), nil, &page)
+			err := c.Ask(ctx, http.MethodGet, "/v1/api-keys?"+query.Encode(), nil, &page)
 			if !yield(page.Keys, err) || err != nil || page.Next == "" {
 				return
 			}
@@ -143,11 +145,13 @@ func (c client) apiKeyPages(ctx context.Context, owner policy.KeyQuery) iter.Seq
 const apiKeyHeader = "HASH\tUSER\tTENANT\tTIER\tFROM\tEXPIRES\tNAME\tHINT\tCREATED"
 
 func (k apiKeyChange) printRow(rows io.Writer) {
-	expires := expiryText(k.ExpiresAt)
+	expires := output.ExpiryText(k.ExpiresAt)
 	if at, err := time.Parse(time.RFC3339, k.ExpiresAt); err == nil && !at.After(time.Now()) {
 		expires += " (expired)"
 	}
-	fmt.Fprintf(rows, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", k.Hash, dash(printable(k.User)), dash(printable(k.Tenant)),
-		dash(printable(k.Tier)), dash(strings.Join(k.Addresses, ",")), dash(expires),
-		dash(printable(k.Name)), dash(printable(k.Hint)), dash(expiryText(k.CreatedAt)))
+	fmt.Fprintf(rows, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", k.Hash,
+		output.Dash(output.Printable(k.User)), output.Dash(output.Printable(k.Tenant)),
+		output.Dash(output.Printable(k.Tier)), output.Dash(strings.Join(k.Addresses, ",")), output.Dash(expires),
+		output.Dash(output.Printable(k.Name)), output.Dash(output.Printable(k.Hint)),
+		output.Dash(output.ExpiryText(k.CreatedAt)))
 }

@@ -1,4 +1,4 @@
-package main
+package accesscmd
 
 import (
 	"cmp"
@@ -16,12 +16,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/command/bulk"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/english"
 )
 
 func apiKeyImportCommand() *cobra.Command {
 	var im apiKeyImport
-	var expiry expiryFlags
+	var expiry remote.ExpiryFlags
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "import FILE.csv",
@@ -40,110 +42,119 @@ func apiKeyImportCommand() *cobra.Command {
 A line replaces all attributes of its key, so one without an expiry makes it permanent.
 It also restores a revoked key. A warning names each that was revoked in the last 7 days.
 
-` + importHelp,
+` + bulk.Help,
 		Example: `  drossel api-key import keys.csv --dry-run
   drossel api-key import keys.csv`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if im.expiresAt, err = expiry.value(cmd); err != nil {
+			if im.expiresAt, err = expiry.Value(cmd); err != nil {
 				return err
 			}
 			im.stored = sync.OnceValues(func() (map[string]apiKeyChange, error) { return im.listAll(cmd.Context()) })
-			im.policies = lazyPolicies(cmd.Context(), im.client.addr)
-			return importFile(cmd, args[0], im.format(), dryRun)
+			im.policies = bulk.LazyPolicies(cmd.Context(), im.client.Addr)
+			return bulk.Import(cmd, args[0], im.format(), dryRun)
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only print what would change")
-	expiry.add(cmd, "the keys stop working")
-	addChangeFlags(cmd, &im.client.addr)
+	expiry.Add(cmd, "the keys stop working")
+	remote.AddChangeFlags(cmd, &im.client.Addr)
 	return cmd
 }
 
 // An apiKeyImport reads and sends the lines of drossel api-key import.
 type apiKeyImport struct {
-	client    client
+	client    remote.Client
 	expiresAt string                                  // of the lines without one
 	stored    func() (map[string]apiKeyChange, error) // the cluster's keys by hash, for a dry run
 	policies  func() (*policy.Set, error)
 }
 
-func (im *apiKeyImport) format() importFormat {
-	return importFormat{
-		columns: importColumns{
-			names: []string{
-				"hash", "user", "tenant", "customer", "tier", "name", "addresses", expiryColumn, "revoke", "enabled",
+func (im *apiKeyImport) format() bulk.Format {
+	return bulk.Format{
+		Columns: bulk.Columns{
+			Names: []string{
+				"hash", "user", "tenant", "customer", "tier", "name", "addresses",
+				bulk.ExpiryColumn, "revoke", "enabled",
 			},
-			aliases: withExpiryAliases(map[string]string{
+			Aliases: bulk.WithExpiryAliases(map[string]string{
 				"from": "addresses", "revoked": "revoke", "disabled": "revoke", "deleted": "revoke", "remove": "revoke",
 				"active": "enabled", "plan": "tier", "customerid": "customer", "keyname": "name",
 			}),
-			optional: []string{"customer", "customerid", "name", "keyname", "plan"},
-			suspects: []suspectColumn{
-				suspectExpiry,
-				{negatedRestriction, "enabled"},
-				{negatedPermission, "revoke"},
-				{regexp.MustCompile(`revo[kc]|disab|delet|remov|suspend|block|banned|locked|archiv`), "revoke"},
-				{regexp.MustCompile(`enabl|^(is|key|apikey)?(active|valid|status|state)$`), "enabled"},
-				{regexp.MustCompile(`cidr|network|iprange|iprestrict|(allow|white)list|^(allowed|source)?(ip|ips|(ip)?address(es)?)$`), "addresses"},
+			Optional: []string{"customer", "customerid", "name", "keyname", "plan"},
+			Suspects: []bulk.SuspectColumn{
+				bulk.SuspectExpiry,
+				{Pattern: bulk.NegatedRestriction, Column: "enabled"},
+				{Pattern: bulk.NegatedPermission, Column: "revoke"},
+				{
+					Pattern: regexp.MustCompile(`revo[kc]|disab|delet|remov|suspend|block|banned|locked|archiv`),
+					Column:  "revoke",
+				},
+				{Pattern: regexp.MustCompile(`enabl|^(is|key|apikey)?(active|valid|status|state)$`), Column: "enabled"},
+				{
+					Pattern: regexp.MustCompile(
+						`cidr|network|iprange|iprestrict|(allow|white)list|^(allowed|source)?(ip|ips|(ip)?address(es)?)$`),
+					Column: "addresses",
+				},
 			},
 		},
-		checkHeader: func(columns []string) error {
+		CheckHeader: func(columns []string) error {
 			if !slices.Contains(columns, "hash") {
 				return errors.New("no column hash: the file must have the SHA-256 of each key instead of the key: " +
 					"compute them with drossel api-key hash")
 			}
 			return nil
 		},
-		parse: im.parse, send: im.send, summary: apiKeySummary,
-		position: "%s: line %d",
-		conflict: "line %d has the same hash with different values, so the key stays as it was: remove one line",
+		Parse: im.parse, Send: im.send, Summary: apiKeySummary,
+		Position: "%s: line %d",
+		Conflict: "line %d has the same hash with different values, so the key stays as it was: remove one line",
 	}
 }
 
-func apiKeySummary(c importCounts) (string, map[string]int) {
-	text := english.Count(c.applied-c.removed, "key is set", "keys are set") + "\n"
-	if c.removed > 0 {
-		text += english.Count(c.removed, "key is revoked", "keys are revoked") + "\n"
+func apiKeySummary(c bulk.Counts) (string, map[string]int) {
+	text := english.Count(c.Applied-c.Removed, "key is set", "keys are set") + "\n"
+	if c.Removed > 0 {
+		text += english.Count(c.Removed, "key is revoked", "keys are revoked") + "\n"
 	}
-	if c.unchanged > 0 {
-		text += english.Count(c.unchanged, "line changed", "lines changed") + " nothing\n"
+	if c.Unchanged > 0 {
+		text += english.Count(c.Unchanged, "line changed", "lines changed") + " nothing\n"
 	}
 	return text, map[string]int{
-		"set": c.applied - c.removed, "revoked": c.removed, "unchanged": c.unchanged, "refused": c.refused,
+		"set": c.Applied - c.Removed, "revoked": c.Removed, "unchanged": c.Unchanged, "refused": c.Refused,
 	}
 }
 
 // parse reads a line into the form in which nodes list keys, so that equal keys are equal as JSON.
-func (im *apiKeyImport) parse(values map[string]string) (l importLine, err error) {
+func (im *apiKeyImport) parse(values map[string]string) (l bulk.Line, err error) {
 	var k policy.APIKey
 	if err := k.Hash.UnmarshalText([]byte(values["hash"])); err != nil {
 		return l, fmt.Errorf("hash: %w", err)
 	}
 	item := apiKeyChange{Hash: k.Hash.String()}
-	if item.Revoke, err = isSwitchedOff(values, "revoke", "enabled"); err == nil && !item.Revoke { // a revocation ignores the other cells
+	item.Revoke, err = bulk.IsSwitchedOff(values, "revoke", "enabled")
+	if err == nil && !item.Revoke { // a revocation ignores the other cells
 		err = im.readAttributes(&l, values, &k, &item)
 	}
 	if err == nil {
-		l.key, l.removes = item.Hash, item.Revoke
-		l.item, err = json.Marshal(item)
+		l.Key, l.Removes = item.Hash, item.Revoke
+		l.Item, err = json.Marshal(item)
 	}
 	return l, err
 }
 
 // readAttributes reads the owner, addresses and expiry of a key into item, and validates them in k.
 func (im *apiKeyImport) readAttributes(
-	l *importLine, values map[string]string, k *policy.APIKey, item *apiKeyChange,
+	l *bulk.Line, values map[string]string, k *policy.APIKey, item *apiKeyChange,
 ) (err error) {
 	var errs [7]error
-	k.User, errs[0] = l.nameValue(values, "user")
-	k.Tenant, errs[1] = l.nameValue(values, "tenant")
-	k.Tier, errs[2] = l.nameValue(values, "tier")
+	k.User, errs[0] = l.NameValue(values, "user")
+	k.Tenant, errs[1] = l.NameValue(values, "tenant")
+	k.Tier, errs[2] = l.NameValue(values, "tier")
 	if text := values["addresses"]; text != "-" { // as drossel api-key list prints none
 		isSeparator := func(r rune) bool { return r == ',' || r == ';' || unicode.IsSpace(r) }
 		k.Addresses, errs[3] = policy.ParseAddresses(strings.FieldsFunc(text, isSeparator))
 	}
-	item.ExpiresAt, errs[4] = expiryValue(values, im.expiresAt)
-	k.Name, errs[5] = l.nameValue(values, "name")
+	item.ExpiresAt, errs[4] = bulk.ExpiryValue(values, im.expiresAt)
+	k.Name, errs[5] = l.NameValue(values, "name")
 	errs[6] = im.readCustomer(l, values, k)
 	item.Name = k.Name
 	item.User = k.User
@@ -157,15 +168,15 @@ func (im *apiKeyImport) readAttributes(
 
 // readCustomer sets the attribute of k that identifies customers, if the line names one and that
 // attribute is empty. Beside a tenant or user, the column may be a mere description.
-func (im *apiKeyImport) readCustomer(l *importLine, values map[string]string, k *policy.APIKey) error {
-	customer, err := l.nameValue(values, "customer")
+func (im *apiKeyImport) readCustomer(l *bulk.Line, values map[string]string, k *policy.APIKey) error {
+	customer, err := l.NameValue(values, "customer")
 	if customer == "" {
 		return err
 	}
 	set, err := im.policies()
 	if err != nil {
-		return fatalError{fmt.Errorf("cannot read in the policies what a customer is: "+
-			"rename the column customer to tenant or user: %w", err)}
+		return bulk.Fatal(fmt.Errorf("cannot read in the policies what a customer is: "+
+			"rename the column customer to tenant or user: %w", err))
 	}
 	attribute := cmp.Or(set.CustomerAttribute(), "tenant")
 	field := map[string]*string{"tenant": &k.Tenant, "user": &k.User}[attribute]
@@ -173,21 +184,21 @@ func (im *apiKeyImport) readCustomer(l *importLine, values map[string]string, k 
 		return nil
 	}
 	if field == nil {
-		return fatalError{fmt.Errorf("the policies identify customers by %s, which an API key cannot have: "+
-			"rename the column customer to tenant or user", attribute)}
+		return bulk.Fatal(fmt.Errorf("the policies identify customers by %s, which an API key cannot have: "+
+			"rename the column customer to tenant or user", attribute))
 	}
 	*field = cmp.Or(*field, customer)
 	return nil
 }
 
-func (im *apiKeyImport) send(ctx context.Context, batch []importLine, dryRun bool) ([]importResult, error) {
+func (im *apiKeyImport) send(ctx context.Context, batch []bulk.Line, dryRun bool) ([]bulk.Result, error) {
 	if !dryRun {
-		results, err := im.client.postLines(ctx, "/v1/api-keys", batch, false)
+		results, err := bulk.PostLines(ctx, im.client, "/v1/api-keys", batch, false)
 		for i := range results {
 			r := &results[i]
 			if others, ok := strings.CutPrefix(r.Warning, revivalWarning); ok {
 				r.Warning = strings.TrimLeft(others, ";. ")
-				r.notice = "a revoked key works again; to undo that, run drossel api-key rm " + batch[i].key
+				r.Notice = "a revoked key works again; to undo that, run drossel api-key rm " + batch[i].Key
 			}
 		}
 		return results, err
@@ -203,41 +214,41 @@ func (im *apiKeyImport) send(ctx context.Context, batch []importLine, dryRun boo
 const revivalWarning = "this restores an API key that was revoked"
 
 // findRevivals marks the lines of a dry run that would restore a revoked key.
-func (im *apiKeyImport) findRevivals(ctx context.Context, batch []importLine, results []importResult) {
-	planned, err := im.client.postLines(ctx, "/v1/api-keys", batch, true)
+func (im *apiKeyImport) findRevivals(ctx context.Context, batch []bulk.Line, results []bulk.Result) {
+	planned, err := bulk.PostLines(ctx, im.client, "/v1/api-keys", batch, true)
 	for i := range results {
 		switch r := &results[i]; {
-		case batch[i].removes, string(r.Was) != jsonNull:
+		case batch[i].Removes, string(r.Was) != bulk.JSONNull:
 		case err != nil || planned[i].Error != nil:
 			r.Warning = cmp.Or(r.Warning, "cannot tell whether new keys were revoked before: that needs a healthy "+
 				"cluster of a release after 0.6, and the role customers or admin")
 		case strings.HasPrefix(planned[i].Warning, revivalWarning):
-			r.notice = "the revoked key " + batch[i].key + " would work again: remove the line to keep it revoked"
+			r.Notice = "the revoked key " + batch[i].Key + " would work again: remove the line to keep it revoked"
 		}
 	}
 }
 
 // plan compares lines with the stored keys and the policies.
-func (im *apiKeyImport) plan(ctx context.Context, batch []importLine) ([]importResult, error) {
+func (im *apiKeyImport) plan(ctx context.Context, batch []bulk.Line) ([]bulk.Result, error) {
 	stored, err := im.stored()
-	results := make([]importResult, len(batch))
+	results := make([]bulk.Result, len(batch))
 	for i, l := range batch {
 		r := &results[i]
-		r.Was, r.Limits = json.RawMessage(jsonNull), json.RawMessage(jsonNull)
+		r.Was, r.Limits = json.RawMessage(bulk.JSONNull), json.RawMessage(bulk.JSONNull)
 		var after apiKeyChange
-		if err := json.Unmarshal(l.item, &after); err != nil {
+		if err := json.Unmarshal(l.Item, &after); err != nil {
 			return nil, err
 		}
-		was, known := stored[l.key]
+		was, known := stored[l.Key]
 		if known {
 			r.Was, _ = json.Marshal(was) // it has only strings
 		}
-		if !l.removes {
+		if !l.Removes {
 			after.Name = cmp.Or(after.Name, was.Name)
 			r.Limits, _ = json.Marshal(after)
 		}
 		if set, err := im.policies(); err != nil {
-			r.Warning = uncheckedWarning(err)
+			r.Warning = bulk.UncheckedWarning(err)
 		} else {
 			checkAPIKey(set, &after, r)
 		}
@@ -246,7 +257,7 @@ func (im *apiKeyImport) plan(ctx context.Context, batch []importLine) ([]importR
 }
 
 // checkAPIKey gives r the error or warning with which a node that has the policies would answer c.
-func checkAPIKey(set *policy.Set, c *apiKeyChange, r *importResult) {
+func checkAPIKey(set *policy.Set, c *apiKeyChange, r *bulk.Result) {
 	if set.APIKeys() == nil {
 		r.Warning = "the policies have no api_keys section, so no API key is verified: add api_keys: {} to them, " +
 			"unless only the LLM proxy receives keys"
@@ -259,14 +270,14 @@ func checkAPIKey(set *policy.Set, c *apiKeyChange, r *importResult) {
 	expiresAt, _ := time.Parse(time.RFC3339Nano, c.ExpiresAt)
 	if k := set.APIKey(hash); k != nil && (k.User != c.User || k.Tenant != c.Tenant || k.Tier != c.Tier ||
 		!slices.Equal(k.Addresses, addresses) || !k.ExpiresAt.Equal(expiresAt)) {
-		r.refuse("the API key is listed in the policy file, and still works as stated there: " +
+		r.Refuse("the API key is listed in the policy file, and still works as stated there: " +
 			"remove it from api_keys in that file")
 	}
 }
 
 func (im *apiKeyImport) listAll(ctx context.Context) (map[string]apiKeyChange, error) {
 	all := make(map[string]apiKeyChange)
-	for keys, err := range im.client.apiKeyPages(ctx, policy.KeyQuery{}) {
+	for keys, err := range apiKeyPages(ctx, im.client, policy.KeyQuery{}) {
 		if err != nil {
 			return nil, err
 		}

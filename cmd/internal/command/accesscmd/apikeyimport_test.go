@@ -1,17 +1,18 @@
-package main
+package accesscmd
 
 import (
 	"strings"
 	"testing"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
 )
 
 const apiKeyPolicies = "{version: 1, api_keys: {}, policies: {api: {key: [user], limits: [{rate: 1000/s}]}}}"
 
 // A column that restricts a key is obeyed, or else the import fails and says why.
 func TestAPIKeyImportLeavesNoKeyValidSilently(t *testing.T) {
-	run := liveNode(t, apiKeyPolicies)
+	run := drossel.LiveNode(t, apiKeyPolicies)
 	for cell, c := range map[string]struct {
 		code, check int // the exit codes of the import, and of a check with the key
 		says        string
@@ -41,29 +42,29 @@ func TestAPIKeyImportLeavesNoKeyValidSilently(t *testing.T) {
 		hash := policy.HashKey(cell).String()
 		run("api-key set "+hash+" --user ann", 0)
 		column, value, _ := strings.Cut(cell, "=")
-		writeFile(t, "keys.csv", "hash,user,"+column+"\n"+hash+",ann,"+value+"\n")
+		commandtest.WriteFile(t, "keys.csv", "hash,user,"+column+"\n"+hash+",ann,"+value+"\n")
 		run("api-key import keys.csv", c.code, c.says)
-		if got := drossel(t, "", "check", "--attr", "api_key="+cell, "--attr", "ip=203.0.113.7"); got.code != c.check {
-			t.Errorf("%s: the check has the exit code %d, want %d: %+v", cell, got.code, c.check, got)
+		if got := drossel.Run(t, "", "check", "--attr", "api_key="+cell, "--attr", "ip=203.0.113.7"); got.Code != c.check {
+			t.Errorf("%s: the check has the exit code %d, want %d: %+v", cell, got.Code, c.check, got)
 		}
 	}
 }
 
 // Release 0.4 documented that it ignores these columns.
 func TestAPIKeyImportAcceptsFormerlyIgnoredColumns(t *testing.T) {
-	run := liveNode(t, apiKeyPolicies)
+	run := drossel.LiveNode(t, apiKeyPolicies)
 	hash := policy.HashKey("key").String()
 	run("api-key set "+hash+" --tenant acme --tier gold", 0)
 	for columns, cells := range map[string]string{
 		"customer": "Acme Inc.", "plan": "Gold yearly", "customer,customer_id": "Acme,17", "name,key_name": "Ann,CI", "game": "chess",
 	} {
-		writeFile(t, "keys.csv", columns+",hash,tenant,tier\n"+cells+","+hash+",acme,gold\n")
+		commandtest.WriteFile(t, "keys.csv", columns+",hash,tenant,tier\n"+cells+","+hash+",acme,gold\n")
 		run("api-key import keys.csv", 0, "1 line changed nothing")
 	}
 }
 
 func TestAPIKeyImportExplainsBadFiles(t *testing.T) {
-	run := liveNode(t, apiKeyPolicies)
+	run := drossel.LiveNode(t, apiKeyPolicies)
 	hash := policy.HashKey("key").String()
 	for text, want := range map[string]string{
 		"hash;user\r\nHASH;M\xfcller\r\n":               "line 2: user is not UTF-8",
@@ -78,22 +79,22 @@ func TestAPIKeyImportExplainsBadFiles(t *testing.T) {
 		"PK\x03\x04hash,user\n":                         "spreadsheet workbook",
 		"hash,user,tenant\nHASH,\"ann,x\nHASH,bob\",\n": "is a closing quote missing?",
 	} {
-		writeFile(t, "keys.csv", strings.ReplaceAll(text, "HASH", hash))
-		if got := run("api-key import keys.csv", 1, want); strings.Contains(got.errors, "secret-key") {
-			t.Errorf("the message has the key: %s", got.errors)
+		commandtest.WriteFile(t, "keys.csv", strings.ReplaceAll(text, "HASH", hash))
+		if got := run("api-key import keys.csv", 1, want); strings.Contains(got.Stderr, "secret-key") {
+			t.Errorf("the message has the key: %s", got.Stderr)
 		}
 		run("api-key get "+hash, 1)
 	}
 }
 
 func TestAPIKeyImportDryRun(t *testing.T) {
-	run := liveNode(t, apiKeyPolicies)
+	run := drossel.LiveNode(t, apiKeyPolicies)
 	a, b, c := policy.HashKey("a").String(), policy.HashKey("b").String(), policy.HashKey("c").String()
 	const header = "hash,user,from,expires_at,revoke\n"
 	lineA := strings.ToUpper(a) + ",Jose\u0301,192.0.2.1,2200-01-01,\n"
-	writeFile(t, "keys.csv", header+lineA+lineA+b+",bob,,,\n")
+	commandtest.WriteFile(t, "keys.csv", header+lineA+lineA+b+",bob,,,\n")
 	run("api-key import keys.csv", 0, "2 keys are set", "line 3: duplicate", "normalized to NFC")
-	writeFile(t, "keys.csv", header+lineA+b+",bob,,,true\n"+c+",eve,,,\n")
+	commandtest.WriteFile(t, "keys.csv", header+lineA+b+",bob,,,true\n"+c+",eve,,,\n")
 	run("api-key import keys.csv --dry-run", 0, "1 new, 1 changed, 1 unchanged, 0 refused", "line 3: removed: ")
 	run("api-key get "+a, 0, "Jos\u00e9")
 	run("api-key get "+b, 0)
@@ -102,13 +103,14 @@ func TestAPIKeyImportDryRun(t *testing.T) {
 
 func TestAPIKeyImportReadsNameCustomerAndPlan(t *testing.T) {
 	for _, attribute := range []string{"tenant", "user"} {
-		run := liveNode(t, strings.Replace(apiKeyPolicies, "api_keys", "customers: {attribute: "+attribute+"}, api_keys", 1))
+		run := drossel.LiveNode(t, strings.Replace(apiKeyPolicies, "api_keys",
+			"customers: {attribute: "+attribute+"}, api_keys", 1))
 		hash := policy.HashKey("key").String()
-		writeFile(t, "keys.csv", "Hash;Name;Customer;Plan\r\n"+hash+";production;acme;pro\r\n")
+		commandtest.WriteFile(t, "keys.csv", "Hash;Name;Customer;Plan\r\n"+hash+";production;acme;pro\r\n")
 		run("api-key import keys.csv", 0, "1 key is set")
 		run("api-key get --json "+hash, 0, `"`+attribute+`":"acme"`, `"tier":"pro"`, `"name":"production"`)
 		for name, want := range map[string]string{"": "1 unchanged", "production": "1 unchanged", "staging": "1 changed"} {
-			writeFile(t, "keys.csv", "hash,name,customer,plan\n"+hash+","+name+",acme,pro\n")
+			commandtest.WriteFile(t, "keys.csv", "hash,name,customer,plan\n"+hash+","+name+",acme,pro\n")
 			run("api-key import keys.csv --dry-run", 0, want)
 		}
 	}
@@ -116,9 +118,9 @@ func TestAPIKeyImportReadsNameCustomerAndPlan(t *testing.T) {
 
 func TestAPIKeyImportDryRunKnowsListedKeys(t *testing.T) {
 	hash := policy.HashKey("key").String()
-	run := liveNode(t, strings.Replace(apiKeyPolicies, "{}", "{keys: [{hash: "+hash+", user: ann}]}", 1))
+	run := drossel.LiveNode(t, strings.Replace(apiKeyPolicies, "{}", "{keys: [{hash: "+hash+", user: ann}]}", 1))
 	for cells, code := range map[string]int{",ann,": 0, ",bob,": 1, ",ann,true": 1} {
-		writeFile(t, "keys.csv", "hash,user,revoke\n"+hash+cells+"\n")
+		commandtest.WriteFile(t, "keys.csv", "hash,user,revoke\n"+hash+cells+"\n")
 		run("api-key import keys.csv --dry-run", code)
 		run("api-key import keys.csv", code)
 	}
@@ -126,12 +128,12 @@ func TestAPIKeyImportDryRunKnowsListedKeys(t *testing.T) {
 
 func TestAPIKeyHashReadsWindowsFiles(t *testing.T) {
 	for _, text := range []string{"\ufeffkey\r\n", "\rkey\r \r", "\xff\xfek\x00e\x00y\x00\r\x00\n\x00"} {
-		if got := drossel(t, text, "api-key", "hash"); got.out != policy.HashKey("key").String()+"\n" {
+		if got := drossel.Run(t, text, "api-key", "hash"); got.Stdout != policy.HashKey("key").String()+"\n" {
 			t.Errorf("%q: %+v", text, got)
 		}
 	}
 	for text, want := range map[string]string{"k\xfcy": "not UTF-8", "key\u200b": "U+200B"} {
-		if got := drossel(t, text, "api-key", "hash"); got.code != 1 || !strings.Contains(got.errors, want) {
+		if got := drossel.Run(t, text, "api-key", "hash"); got.Code != 1 || !strings.Contains(got.Stderr, want) {
 			t.Errorf("%q: %+v, want %q", text, got, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package main
+package accesscmd
 
 import (
 	"encoding/json"
@@ -13,10 +13,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/node"
 )
 
-func breakerCommand() *cobra.Command {
+// Breaker returns the command "drossel breaker".
+func Breaker() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "breaker",
 		Short: "Stop and resume all requests of a policy",
@@ -40,7 +43,7 @@ shows those that are open, and close closes them until calls fail again.`,
 
 func breakerChangeCommand(verb, short string) *cobra.Command {
 	var addr string
-	var expiry expiryFlags
+	var expiry remote.ExpiryFlags
 	cmd := &cobra.Command{
 		Use:   verb + " POLICY",
 		Short: short,
@@ -56,15 +59,16 @@ answer or are too old. Those are listed, and the others applied it.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var s node.BreakerStatus
 			in := map[string]string{"policy": args[0]}
-			expiresAt, err := expiry.value(cmd)
+			expiresAt, err := expiry.Value(cmd)
 			if err != nil {
 				return err
 			}
 			if expiresAt != "" {
 				in["expires_at"] = expiresAt
 			}
-			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/breakers/"+verb, in, &s); err != nil {
-				return explainUnknownField(err)
+			client := remote.Client{Addr: addr}
+			if err := client.Ask(cmd.Context(), http.MethodPost, "/v1/breakers/"+verb, in, &s); err != nil {
+				return remote.ExplainUnknownField(err)
 			}
 			if expiresAt != "" && anyOpen(&s) && s.Breakers[0].ClosesAt().IsZero() {
 				fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning: the breaker was opened without an expiry before, "+
@@ -74,11 +78,11 @@ answer or are too old. Those are listed, and the others applied it.`,
 				fmt.Fprintln(cmd.ErrOrStderr(),
 					"drossel: warning: the breaker is not on disk (no --data-dir), so restarting all nodes may close it")
 			}
-			if s.Unchanged && !wantsJSON(cmd) {
+			if s.Unchanged && !output.WantsJSON(cmd) {
 				fmt.Fprintln(cmd.ErrOrStderr(),
 					"drossel: the breaker was in this state already: only its time and reason changed")
 			}
-			err = showBreakers(cmd.OutOrStdout(), &s, wantsJSON(cmd), automaticClosed)
+			err = showBreakers(cmd.OutOrStdout(), &s, output.WantsJSON(cmd), automaticClosed)
 			if anyOpen(&s) != (verb == "open") {
 				return errors.New("a concurrent change of the breaker took precedence: " +
 					"run the command again to override it")
@@ -86,9 +90,9 @@ answer or are too old. Those are listed, and the others applied it.`,
 			return err
 		},
 	}
-	expiry.add(cmd, "the change ends")
-	addChangeFlags(cmd, &addr)
-	addIgnoredWide(cmd)
+	expiry.Add(cmd, "the change ends")
+	remote.AddChangeFlags(cmd, &addr)
+	output.AddIgnoredWideFlag(cmd)
 	return cmd
 }
 
@@ -109,15 +113,16 @@ too old, and are listed.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var s node.BreakerStatus
 			path := "/v1/breakers?" + url.Values{"policy": args}.Encode()
-			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, path, nil, &s); err != nil {
+			client := remote.Client{Addr: addr}
+			if err := client.Ask(cmd.Context(), http.MethodGet, path, nil, &s); err != nil {
 				return err
 			}
-			return showBreakers(cmd.OutOrStdout(), &s, wantsJSON(cmd), automaticOpen)
+			return showBreakers(cmd.OutOrStdout(), &s, output.WantsJSON(cmd), automaticOpen)
 		},
 	}
-	addAddr(cmd, &addr)
-	addJSON(cmd)
-	addIgnoredWide(cmd)
+	remote.AddAddrFlags(cmd, &addr)
+	output.AddJSONFlag(cmd)
+	output.AddIgnoredWideFlag(cmd)
 	return cmd
 }
 
@@ -142,11 +147,11 @@ func showBreakers(out io.Writer, s *node.BreakerStatus, asJSON bool, automatic s
 	default:
 		for _, b := range s.Breakers {
 			if b.Open || s.Automatic[b.Policy] == 0 {
-				_, err = fmt.Fprintln(out, printable(b.Policy+": "+b.String()))
+				_, err = fmt.Fprintln(out, output.Printable(b.Policy+": "+b.String()))
 			}
 		}
 		for _, name := range slices.Sorted(maps.Keys(s.Automatic)) {
-			_, err = fmt.Fprintln(out, printable(fmt.Sprintf(automatic, name, s.Automatic[name])))
+			_, err = fmt.Fprintln(out, output.Printable(fmt.Sprintf(automatic, name, s.Automatic[name])))
 		}
 	}
 	if err != nil || len(s.Lack) == 0 {
@@ -154,7 +159,7 @@ func showBreakers(out io.Writer, s *node.BreakerStatus, asJSON bool, automatic s
 	}
 	text := "these nodes may not have this state:"
 	for _, id := range slices.Sorted(maps.Keys(s.Lack)) {
-		text += "\n  " + printable(id+": "+s.Lack[id])
+		text += "\n  " + output.Printable(id+": "+s.Lack[id])
 	}
 	return cli.Unknown(errors.New(text))
 }

@@ -1,4 +1,4 @@
-package main
+package accesscmd
 
 import (
 	"errors"
@@ -8,9 +8,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 )
 
-func creditCommand() *cobra.Command {
+// Credit returns the command "drossel credit".
+func Credit() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "credit",
 		Short:   "Top up prepaid credits",
@@ -44,20 +47,21 @@ outcome is unknown: repeat the command with the same --id.`,
 				in["parts"] = parts
 			}
 			var res policy.TopUpResult
-			err := client{addr}.askWithin(cmd.Context(), slowAskTimeout, http.MethodPost, "/v1/credits", in, &res)
+			client := remote.Client{Addr: addr}
+			err := client.AskWithin(cmd.Context(), remote.SlowTimeout, http.MethodPost, "/v1/credits", in, &res)
 			if err != nil {
 				return err
 			}
 			if res.Warning != "" {
-				fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: %s\n", printable(res.Warning))
+				fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: %s\n", output.Printable(res.Warning))
 			}
 			if res.Repeated {
-				return printResult(cmd, res, "already added; balance %s\n", res.Balance)
+				return output.PrintResult(cmd, res, "already added; balance %s\n", res.Balance)
 			}
-			return printResult(cmd, res, "added %s; balance %s\n", amount, res.Balance)
+			return output.PrintResult(cmd, res, "added %s; balance %s\n", amount, res.Balance)
 		},
 	}
 	cmd.Flags().StringVar(&id, "id", "", "`ID` of the payment (required)")
-	addChangeFlags(cmd, &addr)
+	remote.AddChangeFlags(cmd, &addr)
 	return cmd
 }

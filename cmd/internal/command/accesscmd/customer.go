@@ -1,4 +1,4 @@
-package main
+package accesscmd
 
 import (
 	"cmp"
@@ -6,18 +6,27 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"iter"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
+	"github.com/drossel-dev/drossel/cmd/internal/command/usagecmd"
+	"github.com/drossel-dev/drossel/node/overview"
 )
 
-func customerCommand() *cobra.Command {
+// Customer returns the command "drossel customer".
+func Customer() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "customer",
 		Short: "Manage the plans of your customers, and suspend them",
@@ -61,13 +70,13 @@ and requests, but an override still wins. Usage so far stays counted.
 	cmd.Flags().StringVar(&c.Tier, "tier", "", "`NAME` of the tier; empty removes it")
 	cmd.Flags().IntVar(&c.BillingDay, "billing-day", 0, "`DAY` on which monthly quotas renew, 1 to 31; 0 removes it")
 	cmd.Flags().BoolVar(&c.Suspended, "suspended", false, "deny all requests; --suspended=false ends that")
-	addChangeFlags(cmd, &addr)
+	remote.AddChangeFlags(cmd, &addr)
 	return cmd
 }
 
 // ifGiven returns a pointer to the value of a flag, or nil if the command line lacks it.
 func ifGiven[T any](cmd *cobra.Command, flag string, value T) *T {
-	if !given(cmd, flag) {
+	if !cli.Given(cmd, flag) {
 		return nil
 	}
 	return &value
@@ -80,7 +89,7 @@ func customerChangeCommand(name, short string, change policy.CustomerChange) *co
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return changeCustomer(cmd, addr, args[0], change) },
 	}
-	addChangeFlags(cmd, &addr)
+	remote.AddChangeFlags(cmd, &addr)
 	return cmd
 }
 
@@ -101,9 +110,10 @@ func changeCustomer(cmd *cobra.Command, addr, id string, change policy.CustomerC
 	}
 	var r struct {
 		Customer policy.Customer `json:"customer"`
-		writeResult
+		remote.WriteResult
 	}
-	if err := (client{addr}).askWithin(cmd.Context(), slowAskTimeout, method, path, body, &r); err != nil {
+	client := remote.Client{Addr: addr}
+	if err := client.AskWithin(cmd.Context(), remote.SlowTimeout, method, path, body, &r); err != nil {
 		return err
 	}
 	state := cmp.Or(r.Customer.Summary(), "no tier")
@@ -113,8 +123,8 @@ func changeCustomer(cmd *cobra.Command, addr, id string, change policy.CustomerC
 		}
 		state = "removed"
 	}
-	printWriteWarnings(cmd, &r.writeResult)
-	return printResult(cmd, r, "%s: %s\n", printable(id), printable(state))
+	printWriteWarnings(cmd, &r.WriteResult)
+	return output.PrintResult(cmd, r, "%s: %s\n", output.Printable(id), output.Printable(state))
 }
 
 func customerListCommand() *cobra.Command {
@@ -127,19 +137,20 @@ func customerListCommand() *cobra.Command {
 		Example: "  drossel customer list --prefix ac",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			out := wideOut{cmd.OutOrStdout()}
-			rows := newTable(out)
+			out := output.WideWriter{Writer: cmd.OutOrStdout()}
+			rows := output.NewTable(out)
 			if !asJSON {
 				fmt.Fprintln(rows, "CUSTOMER\tTIER\tBILLING DAY\tSTATUS")
 			}
-			for page, err := range (client{addr}).customerPages(cmd.Context(), prefix) {
+			for page, err := range customerPages(cmd.Context(), remote.Client{Addr: addr}, prefix) {
 				if err != nil {
 					return err
 				}
 				for _, c := range page {
 					if !asJSON {
 						fmt.Fprintf(rows, "%s\t%s\t%s\t%s\n",
-							printable(c.ID), dash(printable(c.Tier)), billingDayText(c.BillingDay), customerStatus(c.Suspended))
+							output.Printable(c.ID), output.Dash(output.Printable(c.Tier)), billingDayText(c.BillingDay),
+							customerStatus(c.Suspended))
 					} else if err := json.NewEncoder(out).Encode(c); err != nil {
 						return err
 					}
@@ -152,7 +163,7 @@ func customerListCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&prefix, "prefix", "", "list only customers that start with `PREFIX`")
-	addAddr(cmd, &addr)
+	remote.AddAddrFlags(cmd, &addr)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
 	return cmd
 }
@@ -172,15 +183,90 @@ func customerStatus(suspended bool) string {
 }
 
 // customerPages iterates over the pages of records whose IDs have a prefix. It stops after an error.
-func (c client) customerPages(ctx context.Context, prefix string) iter.Seq2[[]policy.Customer, error] {
+func customerPages(ctx context.Context, c remote.Client, prefix string) iter.Seq2[[]policy.Customer, error] {
 	return func(yield func([]policy.Customer, error) bool) {
 		for query := (url.Values{"prefix": {prefix}}); ; {
 			var page policy.CustomerPage
-			err := c.ask(ctx, http.MethodGet, "/v1/customers?"+query.Encode(), nil, &page)
+			err := c.Ask(ctx, http.MethodGet, "/v1/customers?"+query.Encode(), nil, &page)
 			if !yield(page.Customers, err) || err != nil || page.Next == "" {
 				return
 			}
 			query.Set("after", page.Next)
 		}
 	}
+}
+
+func customerGetCommand() *cobra.Command {
+	var addr string
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use:   "get ID",
+		Short: "Show a customer's plan, keys, usage and latest denials",
+		Long: `Shows the usage, overrides and bans under each policy that is keyed by the customer, or by
+the users of their API keys. It consumes nothing. The customer need not have a record.`,
+		Example: "  drossel customer get acme",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			path, err := customerPath(args[0])
+			if err != nil {
+				return err
+			}
+			var c overview.Customer
+			client := remote.Client{Addr: addr}
+			if err := client.AskWithin(cmd.Context(), remote.SlowTimeout, http.MethodGet, path, nil, &c); err != nil {
+				return err
+			}
+			if asJSON {
+				return output.PrintJSON(cmd.OutOrStdout(), c)
+			}
+			return printCustomer(output.WideWriter{Writer: cmd.OutOrStdout()}, &c)
+		},
+	}
+	remote.AddAddrFlags(cmd, &addr)
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
+	return cmd
+}
+
+func printCustomer(out io.Writer, c *overview.Customer) error {
+	status := "no record"
+	if c.HasRecord {
+		status = customerStatus(c.Suspended)
+	}
+	_, err := fmt.Fprintf(out, "Customer:     %s\nStatus:       %s\nTier:         %s\nBilling day:  %s\n",
+		output.Printable(c.ID), status, output.Dash(output.Printable(c.Tier)), billingDayText(c.BillingDay))
+	if len(c.Keys) > 0 {
+		fmt.Fprintln(out, "\nAPI keys:")
+		rows := output.NewTable(out)
+		fmt.Fprintln(rows, apiKeyHeader)
+		for i := range c.Keys {
+			listedAPIKey(&c.Keys[i]).printRow(rows)
+		}
+		err = errors.Join(err, rows.Flush())
+	}
+	for _, u := range c.Usage {
+		fmt.Fprintf(out, "\nUsage of %s in policy %s:\n", output.Printable(u.Key), output.Printable(u.Policy))
+		err = errors.Join(err, usagecmd.PrintUsage(out, u))
+		for _, o := range c.Overrides {
+			if o.Policy == u.Policy && o.Key == u.Key {
+				fmt.Fprintf(out, "override: %s%s\n", output.Printable(o.Text),
+					output.UntilText(optionalTime(o.ExpiresAt)))
+			}
+		}
+	}
+	for _, h := range c.History {
+		fmt.Fprintf(out, "\nLast 31 days in policy %s:\n", output.Printable(h.Policy))
+		err = errors.Join(err, usagecmd.PrintHistory(out, &h, []string{"day", "model"}))
+		usagecmd.PrintHistoryGaps(out, &h)
+	}
+	if len(c.Denials) > 0 {
+		fmt.Fprintln(out, "\nLatest denials:")
+	}
+	isRepetition := func(a, b overview.Reason) bool { return a.Summary() == b.Summary() }
+	for _, d := range slices.CompactFunc(slices.Clone(c.Denials), isRepetition) {
+		fmt.Fprintf(out, "%s  %s UTC  %s\n", d.ID, d.Time.UTC().Format(time.DateTime), output.Printable(d.Summary()))
+	}
+	for _, note := range c.Notes {
+		fmt.Fprintln(out, "note:", output.Printable(note))
+	}
+	return err
 }

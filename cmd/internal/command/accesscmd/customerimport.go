@@ -1,4 +1,4 @@
-package main
+package accesscmd
 
 import (
 	"cmp"
@@ -17,6 +17,8 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/bulk"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/english"
 )
 
@@ -44,69 +46,69 @@ Exit codes: 0 all lines imported, 1 a line was rejected, 2 no node answered.`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			im.stored = sync.OnceValues(func() (map[string]*policy.Customer, error) { return im.listAll(cmd.Context()) })
-			im.policies = lazyPolicies(cmd.Context(), im.client.addr)
-			return importFile(cmd, args[0], im.format(), dryRun)
+			im.policies = bulk.LazyPolicies(cmd.Context(), im.client.Addr)
+			return bulk.Import(cmd, args[0], im.format(), dryRun)
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only print what would change")
-	addChangeFlags(cmd, &im.client.addr)
+	remote.AddChangeFlags(cmd, &im.client.Addr)
 	return cmd
 }
 
 // A customerImport reads and sends the lines of drossel customer import.
 type customerImport struct {
-	client client
+	client remote.Client
 	stored func() (map[string]*policy.Customer, error) // the cluster's records by ID, for a dry run
 
 	policies func() (*policy.Set, error)
 }
 
-func (im *customerImport) format() importFormat {
-	return importFormat{
-		columns: importColumns{
-			names:     []string{"customer", "tier", "billing_day", "suspended", "active", "remove"},
-			aliases:   map[string]string{"id": "customer", "tenant": "customer", "plan": "tier", "enabled": "active"},
-			opposites: map[string]string{"active": "suspended", "suspended": "active"},
-			suspects: []suspectColumn{
-				{negatedRestriction, "active"},
-				{negatedPermission, "suspended"},
-				{regexp.MustCompile(`suspen|disab|block|banned|locked`), "suspended"},
-				{regexp.MustCompile(`enabl|active$|status$`), "active"},
-				{regexp.MustCompile(`delet|remov`), "remove"},
-				{regexp.MustCompile(`billing(date|cycle|anchor)|renew`), "billing_day"},
+func (im *customerImport) format() bulk.Format {
+	return bulk.Format{
+		Columns: bulk.Columns{
+			Names:     []string{"customer", "tier", "billing_day", "suspended", "active", "remove"},
+			Aliases:   map[string]string{"id": "customer", "tenant": "customer", "plan": "tier", "enabled": "active"},
+			Opposites: map[string]string{"active": "suspended", "suspended": "active"},
+			Suspects: []bulk.SuspectColumn{
+				{Pattern: bulk.NegatedRestriction, Column: "active"},
+				{Pattern: bulk.NegatedPermission, Column: "suspended"},
+				{Pattern: regexp.MustCompile(`suspen|disab|block|banned|locked`), Column: "suspended"},
+				{Pattern: regexp.MustCompile(`enabl|active$|status$`), Column: "active"},
+				{Pattern: regexp.MustCompile(`delet|remov`), Column: "remove"},
+				{Pattern: regexp.MustCompile(`billing(date|cycle|anchor)|renew`), Column: "billing_day"},
 			},
 		},
-		checkHeader: func(columns []string) error {
+		CheckHeader: func(columns []string) error {
 			if !slices.Contains(columns, "customer") {
 				return errors.New("no column customer: add one with the ID of each customer")
 			}
 			return nil
 		},
-		parse: parseCustomerLine, send: im.send, summary: customerSummary,
-		position: "%s: line %d",
-		conflict: "line %d has the same customer with different values, so the record stays as it was: remove one line",
+		Parse: parseCustomerLine, Send: im.send, Summary: customerSummary,
+		Position: "%s: line %d",
+		Conflict: "line %d has the same customer with different values, so the record stays as it was: remove one line",
 	}
 }
 
-func customerSummary(c importCounts) (string, map[string]int) {
-	set := c.applied - c.removed
+func customerSummary(c bulk.Counts) (string, map[string]int) {
+	set := c.Applied - c.Removed
 	text := fmt.Sprintf("%s, %d removed, %d unchanged\n",
-		english.Count(set, "customer is set", "customers are set"), c.removed, c.unchanged)
-	return text, map[string]int{"set": set, "removed": c.removed, "unchanged": c.unchanged, "refused": c.refused}
+		english.Count(set, "customer is set", "customers are set"), c.Removed, c.Unchanged)
+	return text, map[string]int{"set": set, "removed": c.Removed, "unchanged": c.Unchanged, "refused": c.Refused}
 }
 
-func parseCustomerLine(values map[string]string) (l importLine, err error) {
+func parseCustomerLine(values map[string]string) (l bulk.Line, err error) {
 	var c policy.CustomerChange
 	var errs [5]error
-	c.ID, errs[0] = l.nameValue(values, "customer")
-	c.Remove, errs[1] = flagValue(values, "remove")
+	c.ID, errs[0] = l.NameValue(values, "customer")
+	c.Remove, errs[1] = bulk.FlagValue(values, "remove")
 	has := func(column string) bool {
 		_, ok := values[column]
 		return ok && !c.Remove // a removal ignores the other cells
 	}
 	if has("tier") {
 		c.Tier = new(string)
-		*c.Tier, errs[2] = l.nameValue(values, "tier")
+		*c.Tier, errs[2] = l.NameValue(values, "tier")
 	}
 	if has("billing_day") {
 		c.BillingDay = new(int)
@@ -114,13 +116,13 @@ func parseCustomerLine(values map[string]string) (l importLine, err error) {
 	}
 	if has("suspended") || has("active") {
 		c.Suspended = new(bool)
-		*c.Suspended, errs[4] = isSwitchedOff(values, "suspended", "active")
+		*c.Suspended, errs[4] = bulk.IsSwitchedOff(values, "suspended", "active")
 	}
 	if err := cmp.Or(cmp.Or(errs[:]...), c.Validate()); err != nil {
 		return l, err
 	}
-	l.key, l.removes = c.ID, c.Remove
-	l.item, err = json.Marshal(c)
+	l.Key, l.Removes = c.ID, c.Remove
+	l.Item, err = json.Marshal(c)
 	return l, err
 }
 
@@ -138,32 +140,34 @@ func parseBillingDay(text string) (int, error) {
 	return int(day), nil
 }
 
-func (im *customerImport) send(ctx context.Context, batch []importLine, dryRun bool) ([]importResult, error) {
+func (im *customerImport) send(ctx context.Context, batch []bulk.Line, dryRun bool) ([]bulk.Result, error) {
 	if dryRun {
 		return im.plan(batch)
 	}
 	var items []json.RawMessage
 	for _, l := range batch {
-		items = append(items, l.item)
+		items = append(items, l.Item)
 	}
-	var out struct{ Results []importResult }
-	err := im.client.askWithin(ctx, slowAskTimeout, http.MethodPost, "/v1/customers", map[string]any{"customers": items}, &out)
+	var out struct{ Results []bulk.Result }
+	err := im.client.AskWithin(ctx, remote.SlowTimeout, http.MethodPost, "/v1/customers",
+		map[string]any{"customers": items}, &out)
 	if err == nil && len(out.Results) != len(batch) {
-		err = cli.Unknown(fmt.Errorf("%s returned results for %d of %d lines", im.client.addr, len(out.Results), len(batch)))
+		err = cli.Unknown(fmt.Errorf("%s returned results for %d of %d lines",
+			im.client.Addr, len(out.Results), len(batch)))
 	}
 	return out.Results, err
 }
 
-func (im *customerImport) plan(batch []importLine) ([]importResult, error) {
+func (im *customerImport) plan(batch []bulk.Line) ([]bulk.Result, error) {
 	stored, err := im.stored()
-	results := make([]importResult, len(batch))
+	results := make([]bulk.Result, len(batch))
 	for i, l := range batch {
 		var c policy.CustomerChange
-		if err := json.Unmarshal(l.item, &c); err != nil {
+		if err := json.Unmarshal(l.Item, &c); err != nil {
 			return nil, err
 		}
 		if set, err := im.policies(); err != nil {
-			results[i].Warning = uncheckedWarning(err)
+			results[i].Warning = bulk.UncheckedWarning(err)
 		} else {
 			checkCustomer(set, &c, &results[i])
 		}
@@ -178,7 +182,7 @@ func (im *customerImport) plan(batch []importLine) ([]importResult, error) {
 }
 
 // checkCustomer gives r the error or warning with which a node that has the policies would answer c.
-func checkCustomer(set *policy.Set, c *policy.CustomerChange, r *importResult) {
+func checkCustomer(set *policy.Set, c *policy.CustomerChange, r *bulk.Result) {
 	const noSection = "the policies have no customers section, so records affect no request: " +
 		"add customers: {attribute: tenant} to them"
 	fields := c.Apply(policy.Customer{})
@@ -186,11 +190,11 @@ func checkCustomer(set *policy.Set, c *policy.CustomerChange, r *importResult) {
 	switch {
 	case c.Remove:
 	case intended != "":
-		r.refuse(fmt.Sprintf("the policies have no tier %q: did you mean %q?", fields.Tier, intended))
+		r.Refuse(fmt.Sprintf("the policies have no tier %q: did you mean %q?", fields.Tier, intended))
 	case set.CustomerAttribute() != "":
 		r.Warning = set.UnknownTier(fields.Tier)
 	case fields.Suspended:
-		r.refuse("cannot suspend: " + noSection)
+		r.Refuse("cannot suspend: " + noSection)
 	default:
 		r.Warning = noSection
 	}
@@ -198,7 +202,7 @@ func checkCustomer(set *policy.Set, c *policy.CustomerChange, r *importResult) {
 
 func (im *customerImport) listAll(ctx context.Context) (map[string]*policy.Customer, error) {
 	all := make(map[string]*policy.Customer)
-	for page, err := range im.client.customerPages(ctx, "") {
+	for page, err := range customerPages(ctx, im.client, "") {
 		if err != nil {
 			return nil, err
 		}

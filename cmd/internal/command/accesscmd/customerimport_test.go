@@ -1,8 +1,10 @@
-package main
+package accesscmd
 
 import (
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
 )
 
 const customerPolicies = "{version: 1, customers: {}, policies: {api: {key: [tenant], limits: [{rate: 500/s}], " +
@@ -21,11 +23,11 @@ func TestCustomerImportDryRunAgreesWithImport(t *testing.T) {
 		{withoutSection, "acme,,true", 1, "cannot suspend: the policies have no customers section"},
 		{withoutSection, "acme,pro,", 0, "records affect no request"},
 	} {
-		run := liveNode(t, c.policies)
-		writeFile(t, "customers.csv", "customer,plan,suspended\n"+c.line+"\n")
+		run := drossel.LiveNode(t, c.policies)
+		commandtest.WriteFile(t, "customers.csv", "customer,plan,suspended\n"+c.line+"\n")
 		for _, flag := range []string{" --dry-run", ""} {
-			if got := run("customer import customers.csv"+flag, c.code); !strings.Contains(got.errors, c.says) {
-				t.Errorf("%s%s: got %q, want %q", c.line, flag, got.errors, c.says)
+			if got := run("customer import customers.csv"+flag, c.code); !strings.Contains(got.Stderr, c.says) {
+				t.Errorf("%s%s: got %q, want %q", c.line, flag, got.Stderr, c.says)
 			}
 		}
 	}
@@ -48,12 +50,12 @@ func TestCustomerImportEndsNoSuspensionSilently(t *testing.T) {
 		"inactive\nacme,true":              {1, 1, `did you mean "suspended"`},
 		"disabled\nacme,true":              {1, 1, `did you mean "suspended"`},
 	} {
-		run := liveNode(t, customerPolicies) // a new one has cached no record
+		run := drossel.LiveNode(t, customerPolicies) // a new one has cached no record
 		run("customer suspend acme", 0)
-		writeFile(t, "customers.csv", "customer,"+text+"\n")
+		commandtest.WriteFile(t, "customers.csv", "customer,"+text+"\n")
 		run("customer import customers.csv", c.code, c.says)
-		if got := drossel(t, "", "check", "--attr", "tenant=acme"); got.code != c.check {
-			t.Errorf("%q: the check has the exit code %d, want %d", text, got.code, c.check)
+		if got := drossel.Run(t, "", "check", "--attr", "tenant=acme"); got.Code != c.check {
+			t.Errorf("%q: the check has the exit code %d, want %d", text, got.Code, c.check)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package accesscmd
 
 import (
 	"encoding/json"
@@ -14,13 +14,16 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/transport/access"
 )
 
-func tokenCommand() *cobra.Command {
+// Token returns the command "drossel token".
+func Token() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "token",
 		Short: "Manage the access tokens of services and operators",
@@ -74,11 +77,12 @@ or none answered.`,
 				in["lasts"] = lifetime.String()
 			}
 			var created nodeapi.TokenResponse
-			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/tokens", in, &created); err != nil {
+			client := remote.Client{Addr: addr}
+			if err := client.Ask(cmd.Context(), http.MethodPost, "/v1/tokens", in, &created); err != nil {
 				return err
 			}
 			out := cmd.OutOrStdout()
-			if wantsJSON(cmd) {
+			if output.WantsJSON(cmd) {
 				if err := json.NewEncoder(out).Encode(created); err != nil {
 					return err
 				}
@@ -108,7 +112,7 @@ or none answered.`,
 	flags.DurationVar(&lifetime, "expires-in", 0, "lifetime of the token, such as 720h (default: unlimited)")
 	settings.Alias(flags, "expires-in", "for")
 	cli.Complete(cmd, "role", "check", "read", "admin", "tenant")
-	addChangeFlags(cmd, &addr)
+	remote.AddChangeFlags(cmd, &addr)
 	return cmd
 }
 
@@ -127,7 +131,7 @@ func reportTokenChange(out io.Writer, c *node.TokenChange) error {
 		lines = append(lines, id+": "+c.Lack[id])
 	}
 	return cli.Unknown(errors.New("some nodes will receive the change once they are reachable: " +
-		printable(strings.Join(lines, "; "))))
+		output.Printable(strings.Join(lines, "; "))))
 }
 
 func tokenListCommand() *cobra.Command {
@@ -140,10 +144,11 @@ func tokenListCommand() *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var list []access.Listed
-			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/tokens", nil, &list); err != nil {
+			client := remote.Client{Addr: addr}
+			if err := client.Ask(cmd.Context(), http.MethodGet, "/v1/tokens", nil, &list); err != nil {
 				return err
 			}
-			out := tableOut(cmd)
+			out := output.TableWriter(cmd)
 			if len(list) == 0 && !asJSON {
 				_, err := fmt.Fprintln(out, "no tokens found: anyone who can reach a node has full access, "+
 					"unless it has an --admin-token-file")
@@ -159,7 +164,7 @@ func tokenListCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "include revoked tokens")
-	addFlags(cmd, &addr, &asJSON)
+	remote.AddQueryFlags(cmd, &addr, &asJSON)
 	return cmd
 }
 
@@ -176,7 +181,8 @@ Exit codes: 0 found, even if it is revoked, 1 no such token, 2 no node answered.
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var list []access.Listed
-			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/tokens", nil, &list); err != nil {
+			client := remote.Client{Addr: addr}
+			if err := client.Ask(cmd.Context(), http.MethodGet, "/v1/tokens", nil, &list); err != nil {
 				return err
 			}
 			list = slices.DeleteFunc(list, func(t access.Listed) bool { return t.Name != args[0] && t.ID != args[0] })
@@ -189,18 +195,18 @@ Exit codes: 0 found, even if it is revoked, 1 no such token, 2 no node answered.
 				found = list[i]
 			}
 			if asJSON {
-				return printJSON(cmd.OutOrStdout(), found)
+				return output.PrintJSON(cmd.OutOrStdout(), found)
 			}
-			return printTokens(wideOut{cmd.OutOrStdout()}, []access.Listed{found})
+			return printTokens(output.WideWriter{Writer: cmd.OutOrStdout()}, []access.Listed{found})
 		},
 	}
-	addAddr(cmd, &addr)
+	remote.AddAddrFlags(cmd, &addr)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
 	return cmd
 }
 
 func printTokens(out io.Writer, list []access.Listed) error {
-	rows := newTable(out)
+	rows := output.NewTable(out)
 	fmt.Fprintln(rows, "NAME\tID\tROLE\tPOLICIES\tFROM\tRATE\tCREATED\tEXPIRES")
 	for _, t := range list {
 		var networks []string
@@ -220,8 +226,8 @@ func printTokens(out io.Writer, list []access.Listed) error {
 			expires = t.Ends.Local().Format(time.DateTime)
 		}
 		fmt.Fprintf(rows, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", t.Name, t.ID, t.Role,
-			dash(strings.Join(t.Policies, ",")), dash(strings.Join(networks, ",")),
-			dash(t.Rate), t.Made.Local().Format(time.DateTime), expires)
+			output.Dash(strings.Join(t.Policies, ",")), output.Dash(strings.Join(networks, ",")),
+			output.Dash(t.Rate), t.Made.Local().Format(time.DateTime), expires)
 	}
 	return rows.Flush()
 }
@@ -243,21 +249,22 @@ none answered.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var c node.TokenChange
 			in := map[string]any{"name": args[0], "force": force}
-			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/tokens/revoke", in, &c); err != nil {
+			client := remote.Client{Addr: addr}
+			if err := client.Ask(cmd.Context(), http.MethodPost, "/v1/tokens/revoke", in, &c); err != nil {
 				return err
 			}
 			var text []byte
 			for _, t := range c.Tokens {
-				text = fmt.Appendf(text, "revoked %s (%s)\n", printable(t.Name), t.ID)
+				text = fmt.Appendf(text, "revoked %s (%s)\n", output.Printable(t.Name), t.ID)
 			}
-			if err := printResult(cmd, c, "%s", text); err != nil {
+			if err := output.PrintResult(cmd, c, "%s", text); err != nil {
 				return err
 			}
 			return reportTokenChange(cmd.ErrOrStderr(), &c)
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "allow revoking the last admin token")
-	addChangeFlags(cmd, &addr)
+	remote.AddChangeFlags(cmd, &addr)
 	return cmd
 }
 
@@ -271,9 +278,9 @@ func tokenGenerateCommand() *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			token := access.NewText()
-			return printResult(cmd, map[string]string{"token": token}, "%s\n", token)
+			return output.PrintResult(cmd, map[string]string{"token": token}, "%s\n", token)
 		},
 	}
-	addExplicitJSON(cmd)
+	output.AddExplicitJSONFlag(cmd)
 	return cmd
 }

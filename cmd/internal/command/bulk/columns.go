@@ -1,4 +1,4 @@
-package main
+package bulk
 
 import (
 	"cmp"
@@ -18,47 +18,51 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/english"
 )
 
-// importColumns describes the columns of one kind of file.
-type importColumns struct {
-	names []string
-	// aliases maps other names of columns, as normalizeColumn returns them, to their names.
-	aliases map[string]string
-	// numbered reports whether a name is a further column, such as key2. It may be nil.
-	numbered func(name string) bool
-	// suspects matches names that may stand for one of the columns, but not for certain. Ignoring such
+// Columns describes the columns of one kind of file.
+type Columns struct {
+	Names []string
+	// Aliases maps other names of columns, as normalizeColumn returns them, to their names.
+	Aliases map[string]string
+	// Numbered reports whether a name is a further column, such as key2. It may be nil.
+	Numbered func(name string) bool
+	// Suspects matches names that may stand for one of the columns, but not for certain. Ignoring such
 	// a column could grant more access than intended.
-	suspects []suspectColumn
-	// opposites maps a column to the one with the inverse meaning, which a hint names too.
-	opposites map[string]string
-	// optional lists normalized names that are ignored if they are ambiguous or misspelt. Release 0.4
+	Suspects []SuspectColumn
+	// Opposites maps a column to the one with the inverse meaning, which a hint names too.
+	Opposites map[string]string
+	// Optional lists normalized names that are ignored if they are ambiguous or misspelt. Release 0.4
 	// ignored them always, and its files must still be accepted.
-	optional []string
+	Optional []string
 }
 
-// A suspectColumn is a pattern of header names, and the column that they may stand for.
-type suspectColumn struct {
-	pattern *regexp.Regexp
-	column  string
+// A SuspectColumn is a pattern of header names, and the column that they may stand for.
+type SuspectColumn struct {
+	Pattern *regexp.Regexp
+	Column  string
 }
 
-const expiryColumn = "expires_at"
+// ExpiryColumn is the column that makes a line temporary.
+const ExpiryColumn = "expires_at"
 
-var suspectExpiry = suspectColumn{
+// SuspectExpiry matches the names that may stand for ExpiryColumn.
+var SuspectExpiry = SuspectColumn{
 	regexp.MustCompile(`expir|until|^ttl|^valid(to|for|thru|through)|^end(s|sat|date|time)?$|^(for|duration|notafter)$`),
-	expiryColumn,
+	ExpiryColumn,
 }
 
 // A hint must not invert a column, so negated names are matched first.
 var (
-	negatedRestriction = regexp.MustCompile(`^(is)?(not|non|un)(suspen|revo|disab|block|ban|lock|delet|remov)`)
-	negatedPermission  = regexp.MustCompile(`(not|non|un|in|de)(activ|enabl|valid)`)
+	// NegatedRestriction matches names such as "not_suspended".
+	NegatedRestriction = regexp.MustCompile(`^(is)?(not|non|un)(suspen|revo|disab|block|ban|lock|delet|remov)`)
+	// NegatedPermission matches names such as "inactive".
+	NegatedPermission = regexp.MustCompile(`(not|non|un|in|de)(activ|enabl|valid)`)
 )
 
-// withExpiryAliases adds the usual names of expiryColumn to aliases.
-func withExpiryAliases(aliases map[string]string) map[string]string {
+// WithExpiryAliases adds the usual names of ExpiryColumn to aliases.
+func WithExpiryAliases(aliases map[string]string) map[string]string {
 	for _, name := range strings.Fields("expires expireat expireson expiry expirydate expiration expirationdate " +
 		"until validuntil") {
-		aliases[name] = expiryColumn
+		aliases[name] = ExpiryColumn
 	}
 	return aliases
 }
@@ -69,28 +73,28 @@ func normalizeColumn(text string) string {
 }
 
 // find returns the column that a header cell names, or "".
-func (c *importColumns) find(text string) string {
+func (c *Columns) find(text string) string {
 	name := normalizeColumn(text)
-	if i := slices.IndexFunc(c.names, func(known string) bool { return normalizeColumn(known) == name }); i >= 0 {
-		return c.names[i]
+	if i := slices.IndexFunc(c.Names, func(known string) bool { return normalizeColumn(known) == name }); i >= 0 {
+		return c.Names[i]
 	}
-	if c.numbered != nil && c.numbered(name) {
+	if c.Numbered != nil && c.Numbered(name) {
 		return name
 	}
-	return c.aliases[name]
+	return c.Aliases[name]
 }
 
 // readHeader returns the column of each header cell, or "" if it is ignored, and the ignored cells.
-func (c *importColumns) readHeader(cells []string) (columns, ignored []string, err error) {
+func (c *Columns) readHeader(cells []string) (columns, ignored []string, err error) {
 	for _, text := range cells {
 		column := c.find(text)
 		if at := slices.Index(columns, column); c.yields(text, cells) {
 			column = ""
 			ignored = append(ignored, strconv.Quote(text))
 		} else if column == "" {
-			if near := c.nearest(normalizeColumn(text)); near != "" && !slices.Contains(c.optional, near) {
+			if near := c.nearest(normalizeColumn(text)); near != "" && !slices.Contains(c.Optional, near) {
 				hint := strconv.Quote(near)
-				if opposite := c.opposites[near]; opposite != "" {
+				if opposite := c.Opposites[near]; opposite != "" {
 					hint += fmt.Sprintf(" (the opposite of %q)", opposite)
 				}
 				return nil, nil, fmt.Errorf("unknown column %q: did you mean %s? If it is unrelated, rename it", text, hint)
@@ -107,28 +111,28 @@ func (c *importColumns) readHeader(cells []string) (columns, ignored []string, e
 }
 
 // yields reports whether a header cell is optional, and another cell names the same column.
-func (c *importColumns) yields(text string, cells []string) bool {
+func (c *Columns) yields(text string, cells []string) bool {
 	same := 0
 	for _, other := range cells {
 		if c.find(other) == c.find(text) {
 			same++
 		}
 	}
-	return same > 1 && slices.Contains(c.optional, normalizeColumn(text))
+	return same > 1 && slices.Contains(c.Optional, normalizeColumn(text))
 }
 
 // nearest returns the column that an unknown name may stand for, or "".
-func (c *importColumns) nearest(name string) string {
-	for _, s := range c.suspects {
-		if s.pattern.MatchString(name) {
-			return s.column
+func (c *Columns) nearest(name string) string {
+	for _, s := range c.Suspects {
+		if s.Pattern.MatchString(name) {
+			return s.Column
 		}
 	}
 	if name == "date" { // one letter from rate, but not a typo
 		return ""
 	}
 	letters := func(text string) string { return string(slices.Sorted(slices.Values([]byte(text)))) }
-	for _, column := range c.names {
+	for _, column := range c.Names {
 		known := normalizeColumn(column)
 		d := levenshtein.ComputeDistance(name, known)
 		if d == 1 && len(name) > 2 || d == 2 && letters(name) == letters(known) {
@@ -173,8 +177,8 @@ func valuesByColumn(columns, row []string) (map[string]string, error) {
 	return values, nil
 }
 
-// flagValue reads a column that is true or false. An empty cell is false.
-func flagValue(values map[string]string, column string) (bool, error) {
+// FlagValue reads a column that is true or false. An empty cell is false.
+func FlagValue(values map[string]string, column string) (bool, error) {
 	switch strings.ToLower(values[column]) {
 	case "", "false", "f", "no", "n", "0":
 		return false, nil
@@ -184,10 +188,10 @@ func flagValue(values map[string]string, column string) (bool, error) {
 	return false, fmt.Errorf("%s is %.40q, want true or false", column, values[column])
 }
 
-// isSwitchedOff reads two columns with opposite meanings, either of which may be absent. It reports
+// IsSwitchedOff reads two columns with opposite meanings, either of which may be absent. It reports
 // whether off is true or on is false. An empty cell in on is an error, because it could mean either.
-func isSwitchedOff(values map[string]string, off, on string) (bool, error) {
-	isOff, err := flagValue(values, off)
+func IsSwitchedOff(values map[string]string, off, on string) (bool, error) {
+	isOff, err := FlagValue(values, off)
 	text, hasColumn := values[on]
 	if isOff || err != nil || !hasColumn {
 		return isOff, err
@@ -195,13 +199,13 @@ func isSwitchedOff(values map[string]string, off, on string) (bool, error) {
 	if text == "" {
 		return false, fmt.Errorf("%s is empty, want true or false", on)
 	}
-	isOn, err := flagValue(values, on)
+	isOn, err := FlagValue(values, on)
 	return !isOn, err
 }
 
-// expiryValue returns the expiry of a line in RFC 3339, or fallback if its cell is empty.
-func expiryValue(values map[string]string, fallback string) (string, error) {
-	switch text := values[expiryColumn]; strings.ToLower(text) {
+// ExpiryValue returns the expiry of a line in RFC 3339, or fallback if its cell is empty.
+func ExpiryValue(values map[string]string, fallback string) (string, error) {
+	switch text := values[ExpiryColumn]; strings.ToLower(text) {
 	case "", "-", "null":
 		return fallback, nil
 	case "never":
@@ -209,17 +213,17 @@ func expiryValue(values map[string]string, fallback string) (string, error) {
 	default:
 		at, err := policy.ParseExpiry(text)
 		if err != nil {
-			return "", fmt.Errorf("%s: %w", expiryColumn, err)
+			return "", fmt.Errorf("%s: %w", ExpiryColumn, err)
 		}
 		return at.Format(time.RFC3339Nano), nil
 	}
 }
 
-// nameValue reads a column whose value is compared byte by byte with what requests send. It composes
+// NameValue reads a column whose value is compared byte by byte with what requests send. It composes
 // decomposed accents, which macOS writes but keyboards and programs do not, and notes that in l.
-func (l *importLine) nameValue(values map[string]string, column string) (string, error) {
+func (l *Line) NameValue(values map[string]string, column string) (string, error) {
 	text := values[column]
-	if err := checkVisible(text); err != nil {
+	if err := CheckVisible(text); err != nil {
 		return "", fmt.Errorf("%s %w", column, err)
 	}
 	if composed := norm.NFC.String(text); composed != text && norm.NFD.IsNormalString(text) {
@@ -228,9 +232,9 @@ func (l *importLine) nameValue(values map[string]string, column string) (string,
 	return text, nil
 }
 
-// checkVisible returns an error if text has an invisible character. The caller prefixes the message
+// CheckVisible returns an error if text has an invisible character. The caller prefixes the message
 // with the name of the text.
-func checkVisible(text string) error {
+func CheckVisible(text string) error {
 	for _, r := range text {
 		if unicode.IsControl(r) || r == '\ufeff' || r == '\u200b' || r == '\u2060' {
 			return fmt.Errorf("contains the invisible character %U: retype it", r)

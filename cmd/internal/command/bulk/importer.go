@@ -1,4 +1,4 @@
-package main
+package bulk
 
 import (
 	"bufio"
@@ -19,6 +19,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/cmd/internal/sheet"
 )
@@ -31,51 +32,55 @@ const (
 	maxLinesShown = 20
 )
 
-// An importFormat is what differs between the commands that import CSV files.
-type importFormat struct {
-	columns importColumns
-	// checkHeader validates the set of columns that a file has.
-	checkHeader func(columns []string) error
-	// parse reads one line, given as its values by column.
-	parse func(values map[string]string) (importLine, error)
-	// send applies a batch, or in a dry run finds out what it would change. It returns a result for
+// A Format is what differs between the commands that import CSV files.
+type Format struct {
+	Columns Columns
+	// CheckHeader validates the set of columns that a file has.
+	CheckHeader func(columns []string) error
+	// Parse reads one line, given as its values by column.
+	Parse func(values map[string]string) (Line, error)
+	// Send applies a batch, or in a dry run finds out what it would change. It returns a result for
 	// each line.
-	send func(ctx context.Context, batch []importLine, dryRun bool) ([]importResult, error)
-	// summary returns the result of an import that is no dry run, as text and for --json.
-	summary func(importCounts) (string, map[string]int)
+	Send func(ctx context.Context, batch []Line, dryRun bool) ([]Result, error)
+	// Summary returns the result of an import that is no dry run, as text and for --json.
+	Summary func(Counts) (string, map[string]int)
 
-	position string // the format of a file name and a line number
-	conflict string // the format of the error for two lines with one key, given the other line's number
+	Position string // the format of a file name and a line number
+	Conflict string // the format of the error for two lines with one key, given the other line's number
 }
 
-// An importLine is a parsed line.
-type importLine struct {
-	line     int
-	key      string          // identifies what the line changes
-	item     json.RawMessage // the element of the request
-	removes  bool
+// A Line is a parsed line.
+type Line struct {
+	Number   int             // in the file
+	Key      string          // identifies what the line changes
+	Item     json.RawMessage // the element of the request
+	Removes  bool
 	composed bool // a name was normalized to NFC
 }
 
-// An importResult is the node's response to one line. In a dry run, Was and Limits are the state before
+// A Result is the node's response to one line. In a dry run, Was and Limits are the state before
 // and after it.
-type importResult struct {
-	writeResult
+type Result struct {
+	remote.WriteResult
 	Was, Limits json.RawMessage
 
-	notice string // a warning that is shown for each line, however many have one
+	// Notice is a warning of the command that is shown for each line, however many have one.
+	Notice string `json:"-"`
 }
 
-// refuse marks the line as one that a node would refuse.
-func (r *importResult) refuse(message string) {
+// Refuse marks the line as one that a node would refuse.
+func (r *Result) Refuse(message string) {
 	r.Error = &struct{ Code, Message string }{"invalid", message}
 }
 
 // A fatalError ends the import, because the line that ran into it is not at fault.
 type fatalError struct{ error }
 
-// importHelp describes what all imports have in common.
-const importHelp = `The file may use commas, semicolons or tabs, in UTF-8 or UTF-16; - reads stdin. Other
+// Fatal wraps an error of [Format.Parse], so that it ends the import instead of refusing the line.
+func Fatal(err error) error { return fatalError{err} }
+
+// Help describes what all imports have in common.
+const Help = `The file may use commas, semicolons or tabs, in UTF-8 or UTF-16; - reads stdin. Other
 columns are named and ignored, unless they look like one of these. Rejected lines are
 reported and the others are imported. If two lines for one key differ, both are rejected,
 and so is a line with too few cells.
@@ -85,7 +90,7 @@ Exit codes: 0 all lines imported, 1 a line was rejected, 2 no node answered.`
 
 // An importer imports one file.
 type importer struct {
-	importFormat
+	Format
 	name     string
 	dryRun   bool
 	ignored  []string // the names of the columns that are not read
@@ -99,7 +104,7 @@ type importer struct {
 	retryNotice sync.Once
 
 	mu sync.Mutex // guards the fields below
-	importCounts
+	Counts
 	errors, changes []lineMessage
 	notices         []lineMessage // all of them, unsorted
 	warnings        map[string]*lineSample
@@ -107,31 +112,31 @@ type importer struct {
 	failure         error
 }
 
-// A keySum is a hash of importLine.key.
+// A keySum is a hash of Line.Key.
 type keySum [2]uint64
 
 // firstLine is the first line that has a key.
 type firstLine struct {
 	line     int
-	item     uint64 // a hash of importLine.item
+	item     uint64 // a hash of Line.Item
 	conflict int    // a later line with another item, or 0
 }
 
-// importFile imports the named file, and prints the result.
-func importFile(cmd *cobra.Command, name string, format importFormat, dryRun bool) error {
+// Import imports the named file, and prints the result.
+func Import(cmd *cobra.Command, name string, format Format, dryRun bool) error {
 	in, err := openSeekable(cmd.InOrStdin(), name)
 	if err != nil {
 		return cli.Unknown(err)
 	}
 	defer in.Close()
 	im := &importer{
-		importFormat: format, name: name, dryRun: dryRun, seed: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()},
+		Format: format, name: name, dryRun: dryRun, seed: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()},
 		seen: map[keySum]firstLine{}, warnings: map[string]*lineSample{}, dropped: map[string]int{},
 		stderr: cmd.ErrOrStderr(),
 	}
 	err = errors.Join(im.run(cmd.Context(), in), im.report(cmd))
-	if err == nil && im.refused > 0 {
-		err = fmt.Errorf("%s refused", english.Count(im.refused, "line was", "lines were"))
+	if err == nil && im.Refused > 0 {
+		err = fmt.Errorf("%s refused", english.Count(im.Refused, "line was", "lines were"))
 	}
 	return err
 }
@@ -157,21 +162,21 @@ type inMemory struct{ *bytes.Reader }
 
 func (inMemory) Close() error { return nil }
 
-func (im *importer) sum(l *importLine) keySum {
-	return keySum{maphash.String(im.seed[0], l.key), maphash.String(im.seed[1], l.key)}
+func (im *importer) sum(l *Line) keySum {
+	return keySum{maphash.String(im.seed[0], l.Key), maphash.String(im.seed[1], l.Key)}
 }
 
 // run reads the file twice, so that no key is set before all conflicts between lines are known.
 func (im *importer) run(ctx context.Context, in io.ReadSeeker) error {
-	err := im.each(in, func(l importLine, err error) error {
+	err := im.each(in, func(l Line, err error) error {
 		if err != nil {
 			return nil // the second pass reports it
 		}
-		key, item := im.sum(&l), maphash.Bytes(im.seed[0], l.item)
+		key, item := im.sum(&l), maphash.Bytes(im.seed[0], l.Item)
 		if first, known := im.seen[key]; !known {
-			im.seen[key] = firstLine{line: l.line, item: item}
+			im.seen[key] = firstLine{line: l.Number, item: item}
 		} else if first.item != item && first.conflict == 0 {
-			first.conflict = l.line
+			first.conflict = l.Number
 			im.seen[key] = first
 		}
 		return nil
@@ -186,30 +191,30 @@ func (im *importer) run(ctx context.Context, in io.ReadSeeker) error {
 }
 
 // each calls do for each line of the file, with the error if the line is invalid.
-func (im *importer) each(in io.Reader, do func(l importLine, err error) error) error {
+func (im *importer) each(in io.Reader, do func(l Line, err error) error) error {
 	raw := bufio.NewReader(in)
 	start, _ := raw.Peek(4) // the next read reports an error
 	if magic := string(start); magic == "PK\x03\x04" || magic == "\xd0\xcf\x11\xe0" {
 		return fmt.Errorf("%s: this is a spreadsheet workbook: save it as CSV UTF-8", im.name)
 	}
-	table, err := sheet.Open(raw, func(name string) bool { return im.columns.find(name) != "" })
+	table, err := sheet.Open(raw, func(name string) bool { return im.Columns.find(name) != "" })
 	if errors.Is(err, sheet.ErrNoColumns) {
 		return fmt.Errorf("%s: %w: want a header row with some of %s",
-			im.name, err, strings.Join(im.columns.names, ", "))
+			im.name, err, strings.Join(im.Columns.Names, ", "))
 	}
 	if err != nil {
 		return cli.Unknown(fmt.Errorf("%s: %w", im.name, err))
 	}
 	var columns []string
-	if columns, im.ignored, err = im.columns.readHeader(table.Columns); err == nil {
-		err = im.checkHeader(columns)
+	if columns, im.ignored, err = im.Columns.readHeader(table.Columns); err == nil {
+		err = im.CheckHeader(columns)
 	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", im.at(table.Line), err)
 	}
 	for {
 		row, err := table.Next()
-		var l importLine
+		var l Line
 		var values map[string]string
 		bad, isRow := errors.AsType[*sheet.RowError](err)
 		switch {
@@ -221,14 +226,14 @@ func (im *importer) each(in io.Reader, do func(l importLine, err error) error) e
 			return cli.Unknown(fmt.Errorf("%s: %w", im.name, err))
 		default:
 			if values, err = valuesByColumn(columns, row.Values); err == nil {
-				l, err = im.parse(values)
+				l, err = im.Parse(values)
 			}
 			err = cmp.Or(err, checkCells(columns, row.Cells))
 		}
 		if fatal, ok := errors.AsType[fatalError](err); ok {
 			return fatal.error
 		}
-		l.line = row.Line
+		l.Number = row.Line
 		if err := do(l, err); err != nil {
 			return err
 		}
@@ -236,13 +241,13 @@ func (im *importer) each(in io.Reader, do func(l importLine, err error) error) e
 }
 
 // at formats the position of a line.
-func (im *importer) at(line int) string { return fmt.Sprintf(im.position, im.name, line) }
+func (im *importer) at(line int) string { return fmt.Sprintf(im.Position, im.name, line) }
 
 // sendAll sends the lines in batches.
 func (im *importer) sendAll(ctx context.Context, in io.Reader) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	batches := make(chan []importLine)
+	batches := make(chan []Line)
 	var sending sync.WaitGroup
 	for range importers {
 		sending.Go(func() {
@@ -254,7 +259,7 @@ func (im *importer) sendAll(ctx context.Context, in io.Reader) error {
 			}
 		})
 	}
-	var batch []importLine
+	var batch []Line
 	flush := func() error {
 		if len(batch) == 0 {
 			return nil
@@ -267,20 +272,20 @@ func (im *importer) sendAll(ctx context.Context, in io.Reader) error {
 			return ctx.Err()
 		}
 	}
-	err := im.each(in, func(l importLine, err error) error {
+	err := im.each(in, func(l Line, err error) error {
 		if err == nil {
 			err = im.checkConflict(&l)
 		}
 		if err != nil {
-			im.refuse(l.line, err.Error())
+			im.refuse(l.Number, err.Error())
 			return nil
 		}
-		if im.seen[im.sum(&l)].line != l.line {
-			im.repeated.add(l.line)
+		if im.seen[im.sum(&l)].line != l.Number {
+			im.repeated.add(l.Number)
 			return nil
 		}
 		if l.composed {
-			im.composed.add(l.line)
+			im.composed.add(l.Number)
 		}
 		if batch = append(batch, l); len(batch) == importBatch {
 			return flush()
@@ -298,32 +303,33 @@ func (im *importer) sendAll(ctx context.Context, in io.Reader) error {
 }
 
 // checkConflict returns an error if another line has the key of l with other values.
-func (im *importer) checkConflict(l *importLine) error {
+func (im *importer) checkConflict(l *Line) error {
 	switch first := im.seen[im.sum(l)]; {
 	case first.conflict == 0:
 		return nil
-	case first.line == l.line:
-		return fmt.Errorf(im.conflict, first.conflict)
+	case first.line == l.Number:
+		return fmt.Errorf(im.Conflict, first.conflict)
 	default:
-		return fmt.Errorf(im.conflict, first.line)
+		return fmt.Errorf(im.Conflict, first.line)
 	}
 }
 
-// postLines sends the items of lines to a batch route, and returns a result for each.
-func (c client) postLines(ctx context.Context, path string, lines []importLine, dryRun bool) ([]importResult, error) {
+// PostLines sends the items of lines to a batch route, and returns a result for each.
+func PostLines(ctx context.Context, c remote.Client, path string, lines []Line, dryRun bool) ([]Result, error) {
 	in := struct {
 		Keys   []json.RawMessage `json:"keys"`
 		DryRun bool              `json:"dry_run,omitempty"`
 	}{DryRun: dryRun}
 	for _, l := range lines {
-		in.Keys = append(in.Keys, l.item)
+		in.Keys = append(in.Keys, l.Item)
 	}
-	var out struct{ Results []importResult }
-	if err := c.askWithin(ctx, slowAskTimeout, http.MethodPost, path, in, &out); err != nil {
-		return nil, explainUnknownField(err)
+	var out struct{ Results []Result }
+	if err := c.AskWithin(ctx, remote.SlowTimeout, http.MethodPost, path, in, &out); err != nil {
+		return nil, remote.ExplainUnknownField(err)
 	}
 	if len(out.Results) != len(lines) {
-		return nil, cli.Unknown(fmt.Errorf("%s returned results for %d of %d keys", c.addr, len(out.Results), len(lines)))
+		return nil, cli.Unknown(fmt.Errorf("%s returned results for %d of %d keys",
+			c.Addr, len(out.Results), len(lines)))
 	}
 	return out.Results, nil
 }

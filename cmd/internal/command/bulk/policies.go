@@ -1,4 +1,4 @@
-package main
+package bulk
 
 import (
 	"context"
@@ -6,12 +6,13 @@ import (
 	"sync"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 )
 
-// lazyPolicies returns a function that fetches the policies in effect when it is first called.
-func lazyPolicies(ctx context.Context, addr string) func() (*policy.Set, error) {
+// LazyPolicies returns a function that fetches the policies in effect when it is first called.
+func LazyPolicies(ctx context.Context, addr string) func() (*policy.Set, error) {
 	return sync.OnceValues(func() (*policy.Set, error) {
-		current, err := fetchPolicies(ctx, addr, 0)
+		current, err := remote.Client{Addr: addr}.PolicyFile(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -19,7 +20,7 @@ func lazyPolicies(ctx context.Context, addr string) func() (*policy.Set, error) 
 	})
 }
 
-// uncheckedWarning is the warning of a dry run that cannot compare its lines with the policies.
-func uncheckedWarning(err error) string {
+// UncheckedWarning is the warning of a dry run that cannot compare its lines with the policies.
+func UncheckedWarning(err error) string {
 	return fmt.Sprintf("the import may refuse more lines, because the policies could not be read: %v", err)
 }

@@ -1,4 +1,4 @@
-package main
+package bulk
 
 import (
 	"cmp"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/english"
 )
 
@@ -43,16 +44,18 @@ func (n *lineSample) String() string {
 	return "lines " + text
 }
 
-// importCounts counts the lines of a file by their result.
-type importCounts struct {
-	applied, refused int
+// Counts counts the lines of a file by their result.
+type Counts struct {
+	Applied, Refused int
 	// Of the applied lines: those that remove something, those that change nothing, and those that
 	// are neither on disk nor replicated.
-	removed, unchanged, unsafe int
-	fresh, changed             int // only in a dry run
+	Removed, Unchanged int
+	unsafe             int
+	fresh, changed     int // only in a dry run
 }
 
-const jsonNull = "null"
+// JSONNull is the state of a key that is not stored, in Was and Limits of a [Result].
+const JSONNull = "null"
 
 // fail records why the import ends early. The first error wins.
 func (im *importer) fail(err error) {
@@ -67,7 +70,7 @@ func (im *importer) fail(err error) {
 func (im *importer) refuse(line int, text string) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
-	im.refused++
+	im.Refused++
 	im.errors = insertMessage(im.errors, lineMessage{line, text})
 }
 
@@ -79,11 +82,11 @@ func insertMessage(all []lineMessage, e lineMessage) []lineMessage {
 }
 
 // note records the result of an accepted line.
-func (im *importer) note(l *importLine, r *importResult) {
+func (im *importer) note(l *Line, r *Result) {
 	im.mu.Lock()
 	defer im.mu.Unlock()
-	if r.notice != "" {
-		im.notices = append(im.notices, lineMessage{l.line, r.notice})
+	if r.Notice != "" {
+		im.notices = append(im.notices, lineMessage{l.Number, r.Notice})
 	}
 	if len(r.Dropped) > 0 {
 		im.dropped[strings.Join(r.Dropped, ", ")]++
@@ -92,18 +95,18 @@ func (im *importer) note(l *importLine, r *importResult) {
 		im.warnings[r.Warning] = new(lineSample)
 	}
 	if lines := im.warnings[r.Warning]; lines != nil {
-		lines.add(l.line)
+		lines.add(l.Number)
 	}
 	if im.dryRun {
-		im.notePlanned(l.line, r)
+		im.notePlanned(l.Number, r)
 		return
 	}
-	im.applied++
-	if l.removes {
-		im.removed++
+	im.Applied++
+	if l.Removes {
+		im.Removed++
 	}
 	if r.Unchanged {
-		im.unchanged++
+		im.Unchanged++
 	}
 	if !r.Kept && !r.Copied {
 		im.unsafe++
@@ -111,17 +114,17 @@ func (im *importer) note(l *importLine, r *importResult) {
 }
 
 // notePlanned records what a line would change. The caller holds mu.
-func (im *importer) notePlanned(line int, r *importResult) {
+func (im *importer) notePlanned(line int, r *Result) {
 	before, after := string(r.Was), string(r.Limits)
 	text := ""
 	switch {
 	case before == after:
-		im.unchanged++
+		im.Unchanged++
 		return
-	case before == jsonNull:
+	case before == JSONNull:
 		im.fresh++
 		text = "new: " + after
-	case after == jsonNull:
+	case after == JSONNull:
 		im.changed++
 		text = "removed: " + before
 	default:
@@ -145,28 +148,30 @@ func (im *importer) report(cmd *cobra.Command) error {
 	}
 	show := func(to io.Writer, lines []lineMessage, all int) {
 		for _, e := range lines {
-			fmt.Fprintf(to, "%s: %s\n", im.at(e.line), printable(strings.ReplaceAll(e.text, "\n", "; ")))
+			fmt.Fprintf(to, "%s: %s\n", im.at(e.line), output.Printable(strings.ReplaceAll(e.text, "\n", "; ")))
 		}
 		if more := all - len(lines); more > 0 {
 			fmt.Fprintf(to, "... and %s more\n", english.Number(int64(more)))
 		}
 	}
-	show(notes, im.errors, im.refused)
-	text, counts := im.summary(im.importCounts)
+	show(notes, im.errors, im.Refused)
+	text, counts := im.Summary(im.Counts)
 	if im.dryRun {
 		var plan strings.Builder
 		show(&plan, im.changes, im.fresh+im.changed)
 		text = fmt.Sprintf("%s%d new, %d changed, %d unchanged, %d refused: a dry run changes nothing\n",
-			&plan, im.fresh, im.changed, im.unchanged, im.refused)
-		counts = map[string]int{"new": im.fresh, "changed": im.changed, "unchanged": im.unchanged, "refused": im.refused}
+			&plan, im.fresh, im.changed, im.Unchanged, im.Refused)
+		counts = map[string]int{
+			"new": im.fresh, "changed": im.changed, "unchanged": im.Unchanged, "refused": im.Refused,
+		}
 	}
-	err := printResult(cmd, counts, "%s", text)
+	err := output.PrintResult(cmd, counts, "%s", text)
 	for _, limits := range slices.Sorted(maps.Keys(im.dropped)) {
 		fmt.Fprintf(notes, "drossel: warning: %s not limited by: %s\n",
-			english.Count(im.dropped[limits], "key is", "keys are"), printable(limits))
+			english.Count(im.dropped[limits], "key is", "keys are"), output.Printable(limits))
 	}
 	for _, warning := range slices.Sorted(maps.Keys(im.warnings)) {
-		fmt.Fprintf(notes, "drossel: warning: %s (%s)\n", printable(warning), im.warnings[warning])
+		fmt.Fprintf(notes, "drossel: warning: %s (%s)\n", output.Printable(warning), im.warnings[warning])
 	}
 	slices.SortFunc(im.notices, func(a, b lineMessage) int { return cmp.Compare(a.line, b.line) })
 	for _, n := range im.notices {

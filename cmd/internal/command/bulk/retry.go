@@ -1,13 +1,14 @@
-package main
+package bulk
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 )
 
 const (
@@ -18,7 +19,7 @@ const (
 
 // sendBatch sends some lines, and records their results. It retries those that fail while a node
 // restarts or is unreachable.
-func (im *importer) sendBatch(ctx context.Context, batch []importLine) error {
+func (im *importer) sendBatch(ctx context.Context, batch []Line) error {
 	progressed := time.Now()
 	for ctx.Err() == nil {
 		again, err := im.tryBatch(ctx, batch)
@@ -32,7 +33,8 @@ func (im *importer) sendBatch(ctx context.Context, batch []importLine) error {
 			return fmt.Errorf("%w (gave up after %v; importing the file again is safe)", err, importRetryFor)
 		}
 		im.retryNotice.Do(func() {
-			fmt.Fprintf(im.stderr, "drossel: retrying for up to %v: %s\n", importRetryFor, printable(err.Error()))
+			fmt.Fprintf(im.stderr, "drossel: retrying for up to %v: %s\n", importRetryFor,
+				output.Printable(err.Error()))
 		})
 		batch = again
 		select {
@@ -44,10 +46,10 @@ func (im *importer) sendBatch(ctx context.Context, batch []importLine) error {
 }
 
 // tryBatch sends lines once. If the error is temporary, it also returns the lines to send again.
-func (im *importer) tryBatch(ctx context.Context, batch []importLine) (again []importLine, err error) {
-	results, err := im.send(ctx, batch, im.dryRun)
+func (im *importer) tryBatch(ctx context.Context, batch []Line) (again []Line, err error) {
+	results, err := im.Send(ctx, batch, im.dryRun)
 	// A node that has never answered is more likely a wrong address.
-	if _, temporary := errors.AsType[temporaryError](err); temporary && im.answered.Load() {
+	if remote.IsTemporary(err) && im.answered.Load() {
 		return batch, err
 	}
 	if err != nil {
@@ -61,12 +63,12 @@ func (im *importer) tryBatch(ctx context.Context, batch []importLine) (again []i
 			im.note(&batch[i], r)
 		case r.Error.Code == "unavailable":
 			again = append(again, batch[i])
-			err = cli.Unknown(fmt.Errorf("%s: %s", im.at(batch[i].line), r.Error.Message))
+			err = cli.Unknown(fmt.Errorf("%s: %s", im.at(batch[i].Number), r.Error.Message))
 			if full == nil && strings.Contains(r.Error.Message, "--table-bytes") {
 				full = err
 			}
 		default:
-			im.refuse(batch[i].line, r.Error.Message)
+			im.refuse(batch[i].Number, r.Error.Message)
 		}
 	}
 	if full != nil {

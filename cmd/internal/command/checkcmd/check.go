@@ -1,4 +1,4 @@
-package main
+package checkcmd
 
 import (
 	"encoding/json"
@@ -12,10 +12,13 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
 )
 
-func checkCommand() *cobra.Command {
+// Check returns the command "drossel check".
+func Check() *cobra.Command {
 	var addr, limit, burst, requestID string
 	var cost int64
 	var costs, attrs []string
@@ -36,7 +39,7 @@ is invalid, such as for an unknown policy.`,
   drossel check jobs nightly --limit 10/min --burst 5    # use an inline limit
   drossel check llm acme --costs input_tokens=800,output_tokens=90`,
 		Args:        cobra.MaximumNArgs(2),
-		Annotations: map[string]string{exitIsDecision: ""},
+		Annotations: map[string]string{cli.ExitIsDecision: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := map[string]any{"cost": cost}
 			switch {
@@ -45,12 +48,12 @@ is invalid, such as for an unknown policy.`,
 			case len(attrs) == 0:
 				return errors.New("name a POLICY, or give --attr NAME=VALUE to use all matching policies")
 			}
-			byUnit, err := amountsOf("costs", costs)
+			byUnit, err := remote.ParseAmounts("costs", costs)
 			if err != nil {
 				return err
 			}
 			if byUnit != nil {
-				if !given(cmd, "cost") {
+				if !cli.Given(cmd, "cost") {
 					delete(req, "cost")
 				}
 				req["costs"] = byUnit
@@ -58,7 +61,7 @@ is invalid, such as for an unknown policy.`,
 			if len(args) == 2 {
 				req["key_base64"] = []byte(args[1]) // an argument may be any bytes, but a JSON string must be UTF-8
 			}
-			byName, err := attributesOf(attrs)
+			byName, err := remote.ParseAttributes(attrs)
 			if err != nil {
 				return err
 			}
@@ -76,7 +79,7 @@ is invalid, such as for an unknown policy.`,
 				req["request_id"] = requestID
 			}
 			var d decision
-			if err := (client{addr}).askWaiting(cmd.Context(), wait, "/v1/check", req, &d); err != nil {
+			if err := askWaiting(cmd.Context(), remote.Client{Addr: addr}, wait, "/v1/check", req, &d); err != nil {
 				return withFlagNames(err)
 			}
 			if err := d.print(cmd.OutOrStdout(), asJSON); err != nil {
@@ -101,7 +104,7 @@ is invalid, such as for an unknown policy.`,
 		},
 	}
 	flags := cmd.Flags()
-	addAddr(cmd, &addr)
+	remote.AddAddrFlags(cmd, &addr)
 	addWait(cmd, &wait)
 	flags.Int64Var(&cost, "cost", 1, "`COUNT` of tokens to consume from limits that count requests; 0 only peeks")
 	flags.StringSliceVar(&costs, "costs", nil, "costs for limits that count other units, as `UNIT=COUNT,...`")
@@ -163,15 +166,6 @@ func (d *decision) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*plain)(d))
 }
 
-// reformatDuration converts a duration from the HTTP API to the format of formatWait.
-func reformatDuration(text string) string {
-	d, err := time.ParseDuration(text)
-	if err != nil {
-		return text
-	}
-	return formatWait(d)
-}
-
 func (d *decision) print(out io.Writer, asJSON bool) error {
 	if asJSON {
 		_, err := fmt.Fprintf(out, "%s\n", d.raw)
@@ -182,12 +176,12 @@ func (d *decision) print(out io.Writer, asJSON bool) error {
 	case d.Never:
 		verdict, when = "denied", ", and waiting does not help"
 	case !d.Allowed:
-		verdict, when = "denied", ", retry after "+reformatDuration(d.RetryAfter)
+		verdict, when = "denied", ", retry after "+output.ReformatDuration(d.RetryAfter)
 	case d.Wait != "":
-		verdict = "allowed, go in " + reformatDuration(d.Wait)
+		verdict = "allowed, go in " + output.ReformatDuration(d.Wait)
 	}
 	if d.Waited != "" {
-		verdict += ", after waiting " + reformatDuration(d.Waited)
+		verdict += ", after waiting " + output.ReformatDuration(d.Waited)
 	}
 	if d.Overage {
 		verdict += ", as overage"
@@ -224,6 +218,23 @@ func (d *decision) print(out io.Writer, asJSON bool) error {
 		return err
 	}
 	_, err := fmt.Fprintf(out, "%s: %d of %d left by limit %s%s, full in %s, decided by %s at %s%s\n",
-		verdict, d.Remaining, d.Limit, d.LimitName, when, reformatDuration(d.ResetAfter), by, d.Node, why)
+		verdict, d.Remaining, d.Limit, d.LimitName, when, output.ReformatDuration(d.ResetAfter), by, d.Node, why)
 	return err
+}
+
+// limitOf returns the inline limit that --limit and --burst describe, or nil.
+func limitOf(rate, burst string) (map[string]any, error) {
+	switch {
+	case rate == "" && burst != "":
+		return nil, errors.New("--burst needs --limit")
+	case rate == "":
+		return nil, nil
+	case burst == "":
+		return map[string]any{"rate": rate}, nil
+	}
+	n, err := policy.ParseCount(burst)
+	if err != nil {
+		return nil, fmt.Errorf("--burst: %w", err)
+	}
+	return map[string]any{"rate": rate, "burst": n}, nil
 }

@@ -1,4 +1,4 @@
-package main
+package checkcmd
 
 import (
 	"encoding/base64"
@@ -15,10 +15,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
 )
 
-func reserveCommand() *cobra.Command {
+// Reserve returns the command "drossel reserve".
+func Reserve() *cobra.Command {
 	var addr, limit, burst, requestID string
 	var costs, attrs []string
 	var life time.Duration
@@ -41,17 +44,17 @@ is invalid.`,
 		Example: `  id=$(drossel reserve llm acme --cost output_tokens=4096 --begin) || exit
   drossel settle "$id" --used output_tokens=97`,
 		Args:        cobra.MinimumNArgs(1),
-		Annotations: map[string]string{exitIsDecision: ""},
+		Annotations: map[string]string{cli.ExitIsDecision: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := map[string]any{"policy": args[0], "begin": begin}
 			if err := addKey(req, args[1:]); err != nil {
 				return err
 			}
-			byName, err := attributesOf(attrs)
+			byName, err := remote.ParseAttributes(attrs)
 			if err != nil {
 				return err
 			}
-			byUnit, err := amountsOf("cost", costs)
+			byUnit, err := remote.ParseAmounts("cost", costs)
 			if err != nil {
 				return err
 			}
@@ -69,7 +72,7 @@ is invalid.`,
 				req["life"] = life.String()
 			}
 			var r reservation
-			if err := (client{addr}).askWaiting(cmd.Context(), wait, "/v1/reserve", req, &r); err != nil {
+			if err := askWaiting(cmd.Context(), remote.Client{Addr: addr}, wait, "/v1/reserve", req, &r); err != nil {
 				return withFlagNames(err)
 			}
 			if err := r.print(cmd.OutOrStdout(), cmd.ErrOrStderr(), begin, asJSON); err != nil {
@@ -85,7 +88,7 @@ is invalid.`,
 		},
 	}
 	flags := cmd.Flags()
-	addAddr(cmd, &addr)
+	remote.AddAddrFlags(cmd, &addr)
 	addWait(cmd, &wait)
 	flags.StringSliceVar(&costs, "cost", nil,
 		"maximum usage of the request, as `UNIT=COUNT,...` (default: the usual usage of such requests)")
@@ -142,7 +145,7 @@ func (r *reservation) print(out, notes io.Writer, begun, asJSON bool) error {
 	if err := r.decision.print(notes, false); err != nil || !r.Allowed {
 		return err
 	}
-	until := "for " + reformatDuration(r.Life)
+	until := "for " + output.ReformatDuration(r.Life)
 	if begun {
 		until = "until it is settled"
 	}
@@ -153,7 +156,7 @@ func (r *reservation) print(out, notes io.Writer, begun, asJSON bool) error {
 	return err
 }
 
-// formatAmounts formats amounts by unit in the syntax of amountsOf.
+// formatAmounts formats amounts by unit in the syntax of remote.ParseAmounts.
 func formatAmounts(byUnit map[string]int64) string {
 	var all []string
 	for _, unit := range slices.Sorted(maps.Keys(byUnit)) {

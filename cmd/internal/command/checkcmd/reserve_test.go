@@ -1,4 +1,4 @@
-package main
+package checkcmd
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
 	"github.com/drossel-dev/drossel/transport/access"
 	"github.com/drossel-dev/drossel/transport/door"
 	"github.com/drossel-dev/drossel/transport/web"
@@ -86,9 +87,9 @@ func TestReserveCommands(t *testing.T) {
 		{"cancel", till{}, cli.ExitUnknown, "", "wrong number of arguments", nil},
 	} {
 		server := httptest.NewServer(web.Handler(nil, web.Config{Reservations: &tt.till}))
-		s := drossel(t, "", append(strings.Fields(tt.args), "--addr", server.Listener.Addr().String())...)
+		s := drossel.Run(t, "", append(strings.Fields(tt.args), "--addr", server.Listener.Addr().String())...)
 		server.Close()
-		if s.code != tt.code || !strings.Contains(s.out, tt.stdout) || tt.stdout == "" && s.out != "" || !strings.Contains(s.errors, tt.stderr) || tt.stderr == "" && s.errors != "" {
+		if s.Code != tt.code || !strings.Contains(s.Stdout, tt.stdout) || tt.stdout == "" && s.Stdout != "" || !strings.Contains(s.Stderr, tt.stderr) || tt.stderr == "" && s.Stderr != "" {
 			t.Errorf("%s: %+v, want %d, %q and %q", tt.args, s, tt.code, tt.stdout, tt.stderr)
 		}
 		if diff := cmp.Diff(tt.asked, tt.till.asked); diff != "" {
@@ -97,7 +98,7 @@ func TestReserveCommands(t *testing.T) {
 	}
 	old := httptest.NewServer(web.Handler(nil, web.Config{}))
 	defer old.Close()
-	if s := drossel(t, "", "settle", "AbC", "--addr", old.Listener.Addr().String()); s.code != cli.ExitUnknown || !strings.Contains(s.errors, "runs an older version") {
+	if s := drossel.Run(t, "", "settle", "AbC", "--addr", old.Listener.Addr().String()); s.Code != cli.ExitUnknown || !strings.Contains(s.Stderr, "runs an older version") {
 		t.Errorf("an older node: %+v", s)
 	}
 }
@@ -108,11 +109,11 @@ func TestReserveKeys(t *testing.T) {
 	server := httptest.NewServer(web.Handler(nil, web.Config{Reservations: l}))
 	defer server.Close()
 	addr := server.Listener.Addr().String()
-	drossel(t, "", "reserve", "tokens", "\xff", "--addr", addr)
+	drossel.Run(t, "", "reserve", "tokens", "\xff", "--addr", addr)
 	if got, ok := l.asked.(policy.ReserveRequest); !ok || !cmp.Equal(got.Parts, []string{"\xff"}) {
 		t.Errorf("%+v", l.asked)
 	}
-	if s := drossel(t, "", "reserve", "tokens", "a", "\xff", "--addr", addr); s.code != cli.ExitUnknown || !strings.Contains(s.errors, "not UTF-8") {
+	if s := drossel.Run(t, "", "reserve", "tokens", "a", "\xff", "--addr", addr); s.Code != cli.ExitUnknown || !strings.Contains(s.Stderr, "not UTF-8") {
 		t.Errorf("%+v", s)
 	}
 }
@@ -125,24 +126,26 @@ func TestReserveNeedsToken(t *testing.T) {
 	check, read := access.NewText(), access.NewText()
 	var records []access.Record
 	for text, role := range map[string]access.Role{check: access.Check, read: access.Read} {
-		records = append(records, must(access.NewRecord(text, access.Token{Name: string(role), Role: role, Made: time.Now()})))
+		records = append(records, commandtest.Must(access.NewRecord(text, access.Token{Name: string(role), Role: role, Made: time.Now()})))
 	}
 	book := new(access.Book).With(records)
 	guard := access.New(access.Config{Now: time.Now, Book: func() *access.Book { return book }, Logger: logger})
 	l := &till{made: policy.Reservation{Decision: policy.Decision{Allowed: true}, ID: id}}
 	server := httptest.NewServer(door.Handler(guard.Hook(access.Door{}), web.Handler(nil, web.Config{Reservations: l, Logger: logger})))
 	defer server.Close()
-	ask := func(token string, args ...string) said {
-		return drossel(t, "", append(args, "--addr", server.Listener.Addr().String(), "--token", token)...)
+	ask := func(token string, args ...string) commandtest.Result {
+		return drossel.Run(t, "", append(args, "--addr", server.Listener.Addr().String(), "--token", token)...)
 	}
-	if s := ask(check, "reserve", "api", "ann"); s.code != cli.ExitYes || s.out != id+"\n" {
+	if s := ask(check, "reserve", "api", "ann"); s.Code != cli.ExitYes || s.Stdout != id+"\n" {
 		t.Errorf("%+v", s)
 	}
 	for _, args := range [][]string{{"reserve", "api", "ann"}, {"settle", id}, {"cancel", id}} {
-		if s := ask(read, args...); s.code != cli.ExitUnknown || !strings.Contains(s.errors, "requires the role check") {
+		if s := ask(read, args...); s.Code != cli.ExitUnknown ||
+			!strings.Contains(s.Stderr, "requires the role check") {
 			t.Errorf("%v: %+v", args, s)
 		}
-		if s := ask("", args...); s.code != cli.ExitUnknown || !strings.Contains(s.errors, "this node requires an access token") {
+		if s := ask("", args...); s.Code != cli.ExitUnknown ||
+			!strings.Contains(s.Stderr, "this node requires an access token") {
 			t.Errorf("%v: %+v", args, s)
 		}
 	}

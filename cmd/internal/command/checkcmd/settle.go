@@ -1,4 +1,4 @@
-package main
+package checkcmd
 
 import (
 	"encoding/json"
@@ -9,10 +9,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
 )
 
-func settleCommand() *cobra.Command {
+// Settle returns the command "drossel settle".
+func Settle() *cobra.Command {
 	var addr string
 	var used []string
 	var failed, asJSON bool
@@ -27,9 +30,9 @@ so the command is idempotent.
 Exit codes: 0 settled, now or earlier, 2 otherwise.`,
 		Example:     "  drossel settle \"$id\" --used input_tokens=812,output_tokens=97",
 		Args:        cobra.ExactArgs(1),
-		Annotations: map[string]string{exitIsDecision: ""},
+		Annotations: map[string]string{cli.ExitIsDecision: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			byUnit, err := amountsOf("used", used)
+			byUnit, err := remote.ParseAmounts("used", used)
 			if err != nil {
 				return err
 			}
@@ -41,14 +44,15 @@ Exit codes: 0 settled, now or earlier, 2 otherwise.`,
 				req["served"] = served
 			}
 			var s settlement
-			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/settle", req, &s); err != nil {
+			client := remote.Client{Addr: addr}
+			if err := client.Ask(cmd.Context(), http.MethodPost, "/v1/settle", req, &s); err != nil {
 				return err
 			}
 			return s.print(cmd.OutOrStdout(), asJSON)
 		},
 	}
 	flags := cmd.Flags()
-	addAddr(cmd, &addr)
+	remote.AddAddrFlags(cmd, &addr)
 	flags.StringSliceVar(&used, "used", nil, "actual usage, as `UNIT=COUNT,...`")
 	flags.BoolVar(&failed, "failed", false,
 		"report that the backend failed or timed out, for a policy with protect")
@@ -64,7 +68,8 @@ Exit codes: 0 settled, now or earlier, 2 otherwise.`,
 	return cmd
 }
 
-func cancelCommand() *cobra.Command {
+// Cancel returns the command "drossel cancel".
+func Cancel() *cobra.Command {
 	var addr string
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -75,11 +80,12 @@ func cancelCommand() *cobra.Command {
 Exit codes: 0 cancelled, 2 otherwise.`,
 		Example:     "  drossel cancel \"$id\"",
 		Args:        cobra.ExactArgs(1),
-		Annotations: map[string]string{exitIsDecision: ""},
+		Annotations: map[string]string{cli.ExitIsDecision: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var answer json.RawMessage
 			in := map[string]any{"id": args[0]}
-			if err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/cancel", in, &answer); err != nil {
+			client := remote.Client{Addr: addr}
+			if err := client.Ask(cmd.Context(), http.MethodPost, "/v1/cancel", in, &answer); err != nil {
 				return err
 			}
 			text := "cancelled"
@@ -90,7 +96,7 @@ Exit codes: 0 cancelled, 2 otherwise.`,
 			return err
 		},
 	}
-	addAddr(cmd, &addr)
+	remote.AddAddrFlags(cmd, &addr)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
 	return cmd
 }

@@ -1,4 +1,4 @@
-package main
+package checkcmd
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
 	"github.com/drossel-dev/drossel/transport/headers"
 )
@@ -22,14 +23,16 @@ func addWait(cmd *cobra.Command, wait *time.Duration) {
 }
 
 // askWaiting asks for a decision that may wait in a queue.
-func (c client) askWaiting(ctx context.Context, wait time.Duration, path string, req map[string]any, out any) error {
+func askWaiting(
+	ctx context.Context, c remote.Client, wait time.Duration, path string, req map[string]any, out any,
+) error {
 	if wait < 0 {
 		return fmt.Errorf("--wait is %v, want a time such as --wait=2s, or --wait alone", wait)
 	}
 	if wait > 0 { // older nodes reject the field
 		req["max_wait"] = wait.String()
 	}
-	return c.askWithin(ctx, min(wait, policy.AnyWait)+askTimeout, http.MethodPost, path, req, out)
+	return c.AskWithin(ctx, min(wait, policy.AnyWait)+remote.Timeout, http.MethodPost, path, req, out)
 }
 
 // awaitPacer sleeps for the delay that a pacer has imposed on the request.

@@ -1,4 +1,4 @@
-package main
+package checkcmd
 
 import (
 	"context"
@@ -45,7 +45,7 @@ func TestWaitFlags(t *testing.T) {
 		"reserve api ann --wait=2s": "denied, after waiting 2 s",
 		"settle r1 --failed":        "failures=1",
 	} {
-		if s := drossel(t, "", append(strings.Fields(args), "--addr", server.Listener.Addr().String())...); !strings.Contains(s.out+s.errors, want) {
+		if s := drossel.Run(t, "", append(strings.Fields(args), "--addr", server.Listener.Addr().String())...); !strings.Contains(s.Stdout+s.Stderr, want) {
 			t.Errorf("%s: %+v, want %q", args, s, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package main
+package clustercmd
 
 import (
 	"context"
@@ -14,6 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/doctor"
 	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/node"
@@ -45,25 +47,25 @@ Exit codes: 0 saved, 2 not saved, for example because a partition is unavailable
 			defer stop()
 			var sum store.Summary
 			download := func(w io.Writer) (err error) {
-				sum, err = downloadBackup(ctx, client{addr}, w)
+				sum, err = downloadBackup(ctx, remote.Client{Addr: addr}, w)
 				return err
 			}
 			if err := writeOutput(cmd, args[0], download); err != nil {
 				return cli.Unknown(fmt.Errorf("no backup was saved: %w", err))
 			}
-			warnOfLostSecret(ctx, client{addr}, cmd.ErrOrStderr())
-			return printResult(cmd, sum, "%s", formatSummary(sum))
+			warnOfLostSecret(ctx, remote.Client{Addr: addr}, cmd.ErrOrStderr())
+			return output.PrintResult(cmd, sum, "%s", formatSummary(sum))
 		},
 	}
-	addChangeFlags(cmd, &addr)
+	remote.AddChangeFlags(cmd, &addr)
 	return cmd
 }
 
 // warnOfLostSecret names the nodes whose secret file could not restore a backup.
-func warnOfLostSecret(ctx context.Context, c client, out io.Writer) {
+func warnOfLostSecret(ctx context.Context, c remote.Client, out io.Writer) {
 	var members []node.MemberStatus
-	if err := c.ask(ctx, http.MethodGet, "/v1/members", nil, &members); err != nil {
-		fmt.Fprintf(out, "warning: the nodes' secret files were not checked: %s\n", printable(err.Error()))
+	if err := c.Ask(ctx, http.MethodGet, "/v1/members", nil, &members); err != nil {
+		fmt.Fprintf(out, "warning: the nodes' secret files were not checked: %s\n", output.Printable(err.Error()))
 		return
 	}
 	var lost []string
@@ -75,33 +77,33 @@ func warnOfLostSecret(ctx context.Context, c client, out io.Writer) {
 	if len(lost) > 0 {
 		fmt.Fprintf(out, "warning: the secret file no longer has the cluster's secret at %s, and this backup cannot "+
 			"be read without that secret. Do not overwrite your copy of it. %s\n",
-			printable(doctor.Names(lost)), doctor.RestoreSecret)
+			output.Printable(doctor.Names(lost)), doctor.RestoreSecret)
 	}
 }
 
 // downloadBackup copies a backup to w, and verifies it on the way.
-func downloadBackup(ctx context.Context, c client, w io.Writer) (store.Summary, error) {
+func downloadBackup(ctx context.Context, c remote.Client, w io.Writer) (store.Summary, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	idle := time.AfterFunc(backupIdleTimeout, func() { cancel(fmt.Errorf("no data for %v", backupIdleTimeout)) })
 	defer idle.Stop()
-	res, err := c.send(ctx, http.MethodPost, "/v1/backup", struct{}{})
+	res, err := c.Send(ctx, http.MethodPost, "/v1/backup", struct{}{})
 	if err != nil {
 		return store.Summary{}, err
 	}
 	body := res.Body
 	defer body.Close()
 	if res.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(io.LimitReader(body, maxResponseBytes)) // the status is reported in any case
-		return store.Summary{}, responseError(c.addr, res.StatusCode, text)
+		text, _ := io.ReadAll(io.LimitReader(body, remote.MaxResponseBytes)) // the status is reported in any case
+		return store.Summary{}, remote.ResponseError(c.Addr, res.StatusCode, text)
 	}
-	p := newProgress(os.Stderr)
-	defer p.end()
+	p := output.NewProgress(os.Stderr)
+	defer p.End()
 	sum, err := store.VerifyFile(io.TeeReader(body, io.MultiWriter(w, watchdog{idle})), func(b store.BackupSummary) {
-		p.show("saved %d of %d partitions, %d counts", b.Saved, b.Partitions, b.Counts)
+		p.Show("saved %d of %d partitions, %d counts", b.Saved, b.Partitions, b.Counts)
 	})
 	if err != nil {
-		return sum, fmt.Errorf("%s (check drossel doctor, and try again)", printable(err.Error()))
+		return sum, fmt.Errorf("%s (check drossel doctor, and try again)", output.Printable(err.Error()))
 	}
 	return sum, nil
 }
@@ -126,7 +128,7 @@ func verifyState(name string, stdin io.Reader) (store.Summary, error) {
 	defer f.Close()
 	sum, err := store.VerifyFile(f, nil)
 	if err != nil {
-		sum.Damage = []string{printable(name + ": " + err.Error())}
+		sum.Damage = []string{output.Printable(name + ": " + err.Error())}
 	}
 	return sum, nil
 }
@@ -145,7 +147,7 @@ func formatBackup(s *store.BackupSummary) string {
 	}
 	if s.PolicyFile != "" {
 		fmt.Fprintf(&b, "source    restored nodes need their --policy; an import saves a copy as DIR/%s\n",
-			printable(s.PolicyFile))
+			output.Printable(s.PolicyFile))
 	}
 	return b.String()
 }

@@ -1,4 +1,4 @@
-package main
+package clustercmd
 
 import (
 	"fmt"
@@ -9,12 +9,13 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
 )
 
 func TestCommandsReportLostSecretFile(t *testing.T) {
-	run := liveNode(t, policiesWithRate("1/h"))
-	if s := run("state backup good.backup", cli.ExitYes); s.errors != "" {
-		t.Errorf("a healthy cluster warns: %s", s.errors)
+	run := drossel.LiveNode(t, commandtest.PoliciesWithRate("1/h"))
+	if s := run("state backup good.backup", cli.ExitYes); s.Stderr != "" {
+		t.Errorf("a healthy cluster warns: %s", s.Stderr)
 	}
 	backup, err := os.ReadFile("good.backup")
 	if err != nil {
@@ -36,7 +37,7 @@ func TestCommandsReportLostSecretFile(t *testing.T) {
 	const fact = "the secret file no longer has the cluster's secret at n2"
 	run("status --addr "+stub.URL, cli.ExitNo, fact, "Restart no node", "--secret-file")
 	s := run("state backup - --addr "+stub.URL, cli.ExitYes, "Restore the former --secret-file")
-	if !strings.Contains(s.errors, fact) || !strings.HasPrefix(s.out, string(backup)) {
-		t.Errorf("want the backup on stdout, and the warning on stderr: %s", s.errors)
+	if !strings.Contains(s.Stderr, fact) || !strings.HasPrefix(s.Stdout, string(backup)) {
+		t.Errorf("want the backup on stdout, and the warning on stderr: %s", s.Stderr)
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package clustercmd
 
 import (
 	"bufio"
@@ -15,11 +15,13 @@ import (
 
 	"github.com/drossel-dev/drossel/cmd/internal/atomicfile"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/node/store"
 )
 
-func stateCommand() *cobra.Command {
+// State returns the command "drossel state".
+func State() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "state",
 		Short: "Back up, restore and verify a cluster's state",
@@ -130,12 +132,12 @@ func stateExportCommand() *cobra.Command {
 			if err != nil {
 				return cli.Unknown(err)
 			}
-			err = printResult(cmd, sum, "%s", formatSummary(sum))
+			err = output.PrintResult(cmd, sum, "%s", formatSummary(sum))
 			warnOfMissingNodes(cmd, "export those too", sum)
 			return err
 		},
 	}
-	addJSON(cmd)
+	output.AddJSONFlag(cmd)
 	return cmd
 }
 
@@ -166,7 +168,7 @@ func stateImportCommand() *cobra.Command {
 					File string `json:"file"`
 					store.Summary
 				}{name, sum}
-				if err := printResult(cmd, result, "%s\n%s", name, formatSummary(sum)); err != nil {
+				if err := output.PrintResult(cmd, result, "%s\n%s", name, formatSummary(sum)); err != nil {
 					return err
 				}
 				imported = append(imported, sum)
@@ -175,7 +177,7 @@ func stateImportCommand() *cobra.Command {
 			return nil
 		},
 	}
-	addJSON(cmd)
+	output.AddJSONFlag(cmd)
 	return cmd
 }
 

@@ -1,4 +1,4 @@
-package main
+package clustercmd
 
 import (
 	"encoding/json"
@@ -10,10 +10,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/node"
 )
 
-func upgradeCommand() *cobra.Command {
+// Upgrade returns the command "drossel upgrade".
+func Upgrade() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "upgrade",
 		Short: "Inspect and finalize a rolling upgrade",
@@ -40,15 +43,16 @@ Exit codes: 0 all members answered, 2 otherwise.`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var s node.UpgradeStatus
-			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/upgrade", nil, &s); err != nil {
+			client := remote.Client{Addr: addr}
+			if err := client.Ask(cmd.Context(), http.MethodGet, "/v1/upgrade", nil, &s); err != nil {
 				return err
 			}
-			return showUpgrade(cmd.OutOrStdout(), s, upgradeText(s), wantsJSON(cmd))
+			return showUpgrade(cmd.OutOrStdout(), s, upgradeText(s), output.WantsJSON(cmd))
 		},
 	}
-	addAddr(cmd, &addr)
-	addJSON(cmd)
-	addIgnoredWide(cmd)
+	remote.AddAddrFlags(cmd, &addr)
+	output.AddJSONFlag(cmd)
+	output.AddIgnoredWideFlag(cmd)
 	return cmd
 }
 
@@ -67,7 +71,8 @@ or unreachable, 2 the outcome is unknown on some member, so run the command agai
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var s node.UpgradeStatus
-			err := (client{addr}).ask(cmd.Context(), http.MethodPost, "/v1/upgrade/finalize", struct{}{}, &s)
+			client := remote.Client{Addr: addr}
+			err := client.Ask(cmd.Context(), http.MethodPost, "/v1/upgrade/finalize", struct{}{}, &s)
 			if err != nil {
 				return err
 			}
@@ -75,11 +80,11 @@ or unreachable, 2 the outcome is unknown on some member, so run the command agai
 			if s.Changed {
 				text = fmt.Sprintf("finalized the cluster at version %d\n", s.Version)
 			}
-			return showUpgrade(cmd.OutOrStdout(), s, text, wantsJSON(cmd))
+			return showUpgrade(cmd.OutOrStdout(), s, text, output.WantsJSON(cmd))
 		},
 	}
-	addChangeFlags(cmd, &addr)
-	addIgnoredWide(cmd)
+	remote.AddChangeFlags(cmd, &addr)
+	output.AddIgnoredWideFlag(cmd)
 	return cmd
 }
 
@@ -92,9 +97,9 @@ func upgradeText(s node.UpgradeStatus) string {
 	}
 	for _, m := range s.Members {
 		if m.Error != "" {
-			fmt.Fprintf(&b, "  %s\n", printable(m.ID+": "+m.Error))
+			fmt.Fprintf(&b, "  %s\n", output.Printable(m.ID+": "+m.Error))
 		} else {
-			fmt.Fprintf(&b, "  %s: uses %d, supports %d\n", printable(m.ID), m.Version, m.Latest)
+			fmt.Fprintf(&b, "  %s: uses %d, supports %d\n", output.Printable(m.ID), m.Version, m.Latest)
 		}
 	}
 	if s.Finalized {
@@ -103,7 +108,7 @@ func upgradeText(s node.UpgradeStatus) string {
 	list := func(title string, items []string) {
 		fmt.Fprintln(&b, title)
 		for _, item := range items {
-			fmt.Fprintf(&b, "  %s\n", printable(item))
+			fmt.Fprintf(&b, "  %s\n", output.Printable(item))
 		}
 	}
 	if len(s.Pending) > 0 {
@@ -126,7 +131,7 @@ func showUpgrade(out io.Writer, s node.UpgradeStatus, text string, asJSON bool) 
 	}
 	if behind := s.Behind(); err == nil && len(behind) > 0 {
 		return cli.Unknown(fmt.Errorf("cluster version %d is not confirmed by %s: run drossel doctor",
-			s.Version, printable(strings.Join(behind, ", "))))
+			s.Version, output.Printable(strings.Join(behind, ", "))))
 	}
 	return err
 }

@@ -1,4 +1,4 @@
-package main
+package migratecmd
 
 import (
 	"cmp"
@@ -14,11 +14,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/server"
 	"github.com/drossel-dev/drossel/transport/envoy/beside"
 )
 
-func differencesCommand() *cobra.Command {
+// Differences returns the command "drossel differences".
+func Differences() *cobra.Command {
 	var addr string
 	var asJSON bool
 	var top int
@@ -44,17 +47,18 @@ Exit codes: 0 all decisions agree, 1 some differ, 2 unknown.`,
 				return cli.Unknown(fmt.Errorf("--top is %d, want 0 or more", top))
 			}
 			var d server.Differences
-			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/differences", nil, &d); err != nil {
+			client := remote.Client{Addr: addr}
+			if err := client.Ask(cmd.Context(), http.MethodGet, "/v1/differences", nil, &d); err != nil {
 				return cli.Unknown(err)
 			}
 			if d.Answers == "" {
 				return cli.Unknown(errors.New("this node has no old rate limit service to compare with: " +
 					"start it with --envoy-old HOST:PORT"))
 			}
-			return showDifferences(tableOut(cmd), &d, top, asJSON)
+			return showDifferences(output.TableWriter(cmd), &d, top, asJSON)
 		},
 	}
-	addFlags(cmd, &addr, &asJSON)
+	remote.AddQueryFlags(cmd, &addr, &asJSON)
 	cmd.Flags().IntVar(&top, "top", 20, "`NUMBER` of keys to list, by most differences; --json lists all")
 	return cmd
 }
@@ -86,13 +90,13 @@ func printDifferences(out io.Writer, d *server.Differences, top int) error {
 	if d.Answers == server.AnswersDrossel {
 		who = "Drossel"
 	}
-	printWrapped(out, "Node %s gives Envoy the answers of %s.\n", d.Node, who)
+	output.PrintWrapped(out, "Node %s gives Envoy the answers of %s.\n", d.Node, who)
 	if len(d.Policies) > 0 {
-		rows := newTable(out)
+		rows := output.NewTable(out)
 		fmt.Fprintln(rows, "\nPOLICY\tAGREED\tOLD DENIED\tDROSSEL DENIED\tNOT COMPARED")
 		for _, p := range d.Policies {
 			fmt.Fprintf(rows, "%s\t%d\t%d\t%d\t%d\n",
-				printable(p.Policy), p.Agreed, p.OldDenied, p.DrosselDenied, p.NotCompared)
+				output.Printable(p.Policy), p.Agreed, p.OldDenied, p.DrosselDenied, p.NotCompared)
 		}
 		if err := rows.Flush(); err != nil {
 			return err
@@ -108,7 +112,7 @@ func printDifferences(out io.Writer, d *server.Differences, top int) error {
 		}
 	}
 	if len(missed) > 0 {
-		printWrapped(out, "\nCalls that were not compared: %s.\n", strings.Join(missed, ", "))
+		output.PrintWrapped(out, "\nCalls that were not compared: %s.\n", strings.Join(missed, ", "))
 	}
 	return nil
 }
@@ -129,11 +133,12 @@ func printDifferingKeys(out io.Writer, policies []beside.PolicyReport, top int) 
 	if keys = keys[:min(top, len(keys))]; len(keys) == 0 {
 		return nil
 	}
-	rows := newTable(out)
+	rows := output.NewTable(out)
 	fmt.Fprintln(rows, "\nPOLICY\tKEY\tOLD DENIED\tDROSSEL DENIED\tOLD LIMIT\tDROSSEL LIMIT")
 	for _, k := range keys {
-		fmt.Fprintf(rows, "%s\t%s\t%d\t%d\t%s\t%s\n", printable(k.policy), printable(k.Key), k.OldDenied, k.DrosselDenied,
-			cmp.Or(printable(k.OldLimit), "none"), cmp.Or(printable(k.DrosselLimit), "none"))
+		fmt.Fprintf(rows, "%s\t%s\t%d\t%d\t%s\t%s\n", output.Printable(k.policy), output.Printable(k.Key),
+			k.OldDenied, k.DrosselDenied,
+			cmp.Or(output.Printable(k.OldLimit), "none"), cmp.Or(output.Printable(k.DrosselLimit), "none"))
 	}
 	return rows.Flush()
 }

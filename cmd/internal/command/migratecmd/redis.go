@@ -1,4 +1,4 @@
-package main
+package migratecmd
 
 import (
 	"context"
@@ -11,12 +11,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/redismove"
 	"github.com/drossel-dev/drossel/node/strict"
 	"github.com/drossel-dev/drossel/transport/resp"
 )
 
-func redisCommand() *cobra.Command {
+// Redis returns the command "drossel redis".
+func Redis() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "redis",
 		Short: "Migrate a rate limiter from Redis",
@@ -47,7 +49,7 @@ URL is HOST:PORT or redis://USER:PASSWORD@HOST:PORT, with rediss:// for TLS and
 Exit codes: 0 everything would work, 1 something would be rejected, 2 unknown.`,
 		Example:     "  drossel redis inspect redis://cache:6379",
 		Args:        cobra.MaximumNArgs(1),
-		Annotations: map[string]string{exitIsDecision: ""},
+		Annotations: map[string]string{cli.ExitIsDecision: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			report, err := inspectRedis(cmd.Context(), append(args, url)[0], caFile)
 			if err != nil {
@@ -107,7 +109,7 @@ func redisScriptsCommand() *cobra.Command {
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(resp.Scripts())
 			}
-			t := newTable(tableOut(cmd))
+			t := output.NewTable(output.TableWriter(cmd))
 			fmt.Fprintln(t, "LIBRARY\tVERSIONS\tSERVED\tSHA1")
 			for _, s := range resp.Scripts() {
 				served := "yes"
@@ -119,7 +121,7 @@ func redisScriptsCommand() *cobra.Command {
 			return t.Flush()
 		},
 	}
-	addWide(cmd)
+	output.AddWideFlag(cmd)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
 	return cmd
 }

@@ -1,4 +1,4 @@
-package main
+package migratecmd
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/replay"
 	"github.com/drossel-dev/drossel/cmd/internal/weblog"
 	"github.com/drossel-dev/drossel/transport/headers"
@@ -30,7 +31,8 @@ type replayFlags struct {
 	page                         replayPageFlags
 }
 
-func replayCommand() *cobra.Command {
+// Replay returns the command "drossel replay".
+func Replay() *cobra.Command {
 	f := replayFlags{}
 	cmd := &cobra.Command{
 		Use:   "replay FILE...",
@@ -85,13 +87,13 @@ Keys can use these attributes: ` + strings.Join(weblog.AttributeNames(), ", ") +
 // policies returns the policies to replay with. opt.Policy names the one that applies, or is empty
 // if all matching policies do.
 func (f *replayFlags) policies(cmd *cobra.Command) (set *policy.Set, opt replay.Options, err error) {
-	rate := given(cmd, "rate") || given(cmd, "burst")
+	rate := cli.Given(cmd, "rate") || cli.Given(cmd, "burst")
 	switch {
-	case rate && given(cmd, "policy"):
+	case rate && cli.Given(cmd, "policy"):
 		return nil, opt, errors.New("--policy conflicts with --rate and --burst: give one of them")
-	case rate || f.policyFile == "" || given(cmd, "key") && !given(cmd, "policy"):
+	case rate || f.policyFile == "" || cli.Given(cmd, "key") && !cli.Given(cmd, "policy"):
 		// The command line takes precedence over a --policy from a file or the environment.
-		if f.use != "" && given(cmd, "use") {
+		if f.use != "" && cli.Given(cmd, "use") {
 			return nil, opt, errors.New("--use requires --policy")
 		}
 		l, err := policy.ParseRate(f.rate)
@@ -105,13 +107,13 @@ func (f *replayFlags) policies(cmd *cobra.Command) (set *policy.Set, opt replay.
 		return nil, opt, err
 	}
 	use := f.use
-	if use == "" && set.Len() == 1 && !given(cmd, "key") {
+	if use == "" && set.Len() == 1 && !cli.Given(cmd, "key") {
 		use = set.Names()[0]
 	}
 	if use == "" { // use all matching policies, and group denials by --key
 		return set, replay.Options{Key: f.key}, nil
 	}
-	if given(cmd, "key") {
+	if cli.Given(cmd, "key") {
 		return nil, opt, errors.New("--key conflicts with --use, which groups denials by the policy's key: omit it")
 	}
 	p, err := set.Policy(use)
@@ -210,10 +212,10 @@ func replayLog(ctx context.Context, log *weblog.Log, set *policy.Set, opt replay
 		return nil, err
 	}
 	defer cluster.Close()
-	progress := newProgress(os.Stderr)
-	defer progress.end()
+	progress := output.NewProgress(os.Stderr)
+	defer progress.End()
 	opt.Progress = func(done int64, at time.Time) {
-		progress.show("replayed %d requests, up to %s UTC", done, at.Format(time.DateTime))
+		progress.Show("replayed %d requests, up to %s UTC", done, at.Format(time.DateTime))
 	}
 	return replay.Run(ctx, log, cluster, opt)
 }

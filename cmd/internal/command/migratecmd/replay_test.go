@@ -1,4 +1,4 @@
-package main
+package migratecmd
 
 import (
 	"bytes"
@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
@@ -57,12 +58,13 @@ func TestReplayFindsClients(t *testing.T) {
 		}, "Caddy JSON"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := drossel(t, visits(10, tt.write), "replay", "-", "--rate", "2/min", "--json")
+			got := drossel.Run(t, visits(10, tt.write), "replay", "-", "--rate", "2/min", "--json")
 			var r struct {
 				Requests, Denied, Skipped, Keys int
 				Formats                         []string
 			}
-			if err := json.Unmarshal([]byte(got.out), &r); err != nil || got.code != cli.ExitYes || got.errors != "" {
+			if err := json.Unmarshal([]byte(got.Stdout), &r); err != nil || got.Code != cli.ExitYes ||
+				got.Stderr != "" {
 				t.Fatalf("%v, %+v", err, got)
 			}
 			if r.Requests != 30 || r.Denied != 0 || r.Skipped != 0 || r.Keys != 3 || len(r.Formats) != 1 || !strings.Contains(r.Formats[0], tt.format) {
@@ -76,15 +78,17 @@ func TestReplayFindsClients(t *testing.T) {
 func TestReplayFiles(t *testing.T) {
 	lines := slices.Collect(strings.Lines(visits(40, combined)))
 	part := func(i int) string { return strings.Join(lines[i*30:(i+1)*30], "") }
-	folder(t, map[string]string{"all.log": strings.Join(lines, ""), "access.log": part(3), "access.log.1": part(2), "access.log.2.gz": zipped(t, part(1))})
+	commandtest.Chdir(t, map[string]string{"all.log": strings.Join(lines, ""), "access.log": part(3), "access.log.1": part(2), "access.log.2.gz": zipped(t, part(1))})
 	// Every other request of a client is admitted, if they come in order: a bucket does not refill while time stands still.
 	args := []string{"--rate", "30/h", "--burst", "1", "--json"}
-	want := drossel(t, "", append([]string{"replay", "all.log"}, args...)...)
-	got := drossel(t, part(0), append([]string{"replay", "access.log", "access.log.1", "access.log.2.gz", "-"}, args...)...)
-	if want.code != cli.ExitYes || !strings.Contains(want.out, `"requests":120,"admitted":60,"denied":60`) || got != want {
+	want := drossel.Run(t, "", append([]string{"replay", "all.log"}, args...)...)
+	got := drossel.Run(t, part(0), append([]string{"replay", "access.log", "access.log.1", "access.log.2.gz", "-"},
+		args...)...)
+	if want.Code != cli.ExitYes || !strings.Contains(want.Stdout, `"requests":120,"admitted":60,"denied":60`) ||
+		got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
-	joined := drossel(t, part(0)+zipped(t, part(1))+part(2)+part(3), append([]string{"replay", "-"}, args...)...)
+	joined := drossel.Run(t, part(0)+zipped(t, part(1))+part(2)+part(3), append([]string{"replay", "-"}, args...)...)
 	if joined != want {
 		t.Errorf("joined: %+v, want %+v", joined, want)
 	}
@@ -102,17 +106,17 @@ func TestReplayConcatenatedLogs(t *testing.T) {
 		return b.String()
 	}
 	newer, older := part(9, 70_000), part(8, 2000)
-	folder(t, map[string]string{"access.log": newer, "access.log.1": older})
-	want := drossel(t, "", "replay", "access.log", "access.log.1", "--rate", "10/min", "--nodes", "1", "--json")
-	got := drossel(t, newer+older, "replay", "-", "--rate", "10/min", "--nodes", "1", "--json")
-	if want.code != cli.ExitYes || !strings.Contains(want.out, `"requests":72000`) || got != want {
+	commandtest.Chdir(t, map[string]string{"access.log": newer, "access.log.1": older})
+	want := drossel.Run(t, "", "replay", "access.log", "access.log.1", "--rate", "10/min", "--nodes", "1", "--json")
+	got := drossel.Run(t, newer+older, "replay", "-", "--rate", "10/min", "--nodes", "1", "--json")
+	if want.Code != cli.ExitYes || !strings.Contains(want.Stdout, `"requests":72000`) || got != want {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }
 
 // TestReplayUnknownFormat checks that an unparsable log is not treated as an empty one.
 func TestReplayUnknownFormat(t *testing.T) {
-	folder(t, map[string]string{"app.log": "started\n\x1b[2Jready\n", "access.log": visits(1, combined), "half.log": visits(1, combined) + "a\nb\n"})
+	commandtest.Chdir(t, map[string]string{"app.log": "started\n\x1b[2Jready\n", "access.log": visits(1, combined), "half.log": visits(1, combined) + "a\nb\n"})
 	for _, tt := range []struct {
 		args   []string
 		code   int
@@ -127,10 +131,11 @@ func TestReplayUnknownFormat(t *testing.T) {
 		{[]string{"absent.log", "access.log"}, cli.ExitUnknown, []string{"absent.log"}},
 		{nil, cli.ExitNo, []string{"wrong number of arguments"}},
 	} {
-		got := drossel(t, "", append([]string{"replay"}, tt.args...)...)
+		got := drossel.Run(t, "", append([]string{"replay"}, tt.args...)...)
 		for _, part := range tt.errors {
-			if got.code != tt.code || !strings.Contains(got.errors, part) || strings.Contains(got.errors+got.out, "\x1b") {
-				t.Errorf("%q: code %d, want %d and %q: %q", tt.args, got.code, tt.code, part, got.errors)
+			if got.Code != tt.code || !strings.Contains(got.Stderr, part) ||
+				strings.Contains(got.Stderr+got.Stdout, "\x1b") {
+				t.Errorf("%q: code %d, want %d and %q: %q", tt.args, got.Code, tt.code, part, got.Stderr)
 			}
 		}
 	}
@@ -140,9 +145,9 @@ func TestReplayUnknownFormat(t *testing.T) {
 // reports the damage.
 func TestReplayDamagedLog(t *testing.T) {
 	whole := zipped(t, visits(10, combined))
-	folder(t, map[string]string{"access.log.gz": whole[:len(whole)-8]})
-	got := drossel(t, "", "replay", "access.log.gz")
-	if got.code != cli.ExitUnknown || !strings.Contains(got.out, "requests         30") || !strings.Contains(got.errors, "access.log.gz: corrupt data: truncated") {
+	commandtest.Chdir(t, map[string]string{"access.log.gz": whole[:len(whole)-8]})
+	got := drossel.Run(t, "", "replay", "access.log.gz")
+	if got.Code != cli.ExitUnknown || !strings.Contains(got.Stdout, "requests         30") || !strings.Contains(got.Stderr, "access.log.gz: corrupt data: truncated") {
 		t.Errorf("%+v", got)
 	}
 }
@@ -162,22 +167,22 @@ func TestReplayClient(t *testing.T) {
 		{"198.51.100.1", "auto", "keys              1", "client    by connection, not X-Forwarded-For (requests: 6); see --client\n"},
 		{"198.51.100.1", "forwarded", "keys              3", "client    by X-Forwarded-For (requests: 6)\n"},
 	} {
-		got := drossel(t, behind(tt.peer), "replay", "-", "--client", tt.client)
-		if got.code != cli.ExitYes || !strings.Contains(got.out, tt.keys) || !strings.Contains(got.out, tt.says) || tt.says == "" && strings.Contains(got.out, "client") {
+		got := drossel.Run(t, behind(tt.peer), "replay", "-", "--client", tt.client)
+		if got.Code != cli.ExitYes || !strings.Contains(got.Stdout, tt.keys) || !strings.Contains(got.Stdout, tt.says) || tt.says == "" && strings.Contains(got.Stdout, "client") {
 			t.Errorf("%+v: %+v", tt, got)
 		}
 	}
 	const hint = "client    private addresses, maybe a proxy's (requests: 2)\n"
-	if got := drossel(t, combined("172.17.0.1", 1)+"\n"+combined("172.17.0.1", 2), "replay", "-"); !strings.Contains(got.out, hint) {
+	if got := drossel.Run(t, combined("172.17.0.1", 1)+"\n"+combined("172.17.0.1", 2), "replay", "-"); !strings.Contains(got.Stdout, hint) {
 		t.Errorf("%+v, want %q", got, hint)
 	}
 }
 
 // TestReplaySeveralPolicies: clients that keep exactly to two limits are never denied, however many nodes are asked for.
 func TestReplaySeveralPolicies(t *testing.T) {
-	folder(t, map[string]string{"two.yaml": "{version: 1, policies: {each: {key: [ip], limits: [{rate: 1/min}]}, all: {key: [], limits: [{rate: 3/min}]}}}"})
-	got := drossel(t, visits(60, combined), "replay", "-", "--policy", "two.yaml", "--nodes", "5", "--json")
-	if !strings.Contains(got.out, `"admitted":180,"denied":0,`) {
+	commandtest.Chdir(t, map[string]string{"two.yaml": "{version: 1, policies: {each: {key: [ip], limits: [{rate: 1/min}]}, all: {key: [], limits: [{rate: 3/min}]}}}"})
+	got := drossel.Run(t, visits(60, combined), "replay", "-", "--policy", "two.yaml", "--nodes", "5", "--json")
+	if !strings.Contains(got.Stdout, `"admitted":180,"denied":0,`) {
 		t.Errorf("got %+v", got)
 	}
 }

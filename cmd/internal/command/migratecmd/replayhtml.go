@@ -1,4 +1,4 @@
-package main
+package migratecmd
 
 import (
 	"bytes"
@@ -18,6 +18,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/atomicfile"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/replay"
 	"github.com/drossel-dev/drossel/cmd/internal/replaypage"
 	"github.com/drossel-dev/drossel/cmd/internal/weblog"
@@ -51,7 +52,7 @@ func (f *replayFlags) preparePage(
 	cmd *cobra.Command, logs []string, set *policy.Set, opt replay.Options,
 ) ([]replay.Variant, error) {
 	switch p := &f.page; {
-	case p.file == "" && (given(cmd, "html") || given(cmd, "compare") || given(cmd, "hide-keys")):
+	case p.file == "" && (cli.Given(cmd, "html") || cli.Given(cmd, "compare") || cli.Given(cmd, "hide-keys")):
 		return nil, errors.New("the HTML report needs a file: add --html report.html")
 	case p.file == "":
 		return nil, nil
@@ -135,7 +136,7 @@ func (f *replayFlags) variant(
 	case f.use != "" && f.use == base.Policy:
 		v.Policy = f.use
 		_, err = v.Set.Policy(f.use)
-	case v.Set.Len() == 1 && !given(cmd, "key"):
+	case v.Set.Len() == 1 && !cli.Given(cmd, "key"):
 		v.Policy = v.Set.Names()[0]
 	}
 	return v, err
@@ -177,10 +178,12 @@ func (p *replayPageFlags) write(
 	if err := log.Rewind(); err != nil {
 		return err
 	}
-	progress := newProgress(os.Stderr)
-	opt.Progress = func(done int64, _ time.Time) { progress.show("compared %d of %d requests", done, report.Log.Entries) }
+	progress := output.NewProgress(os.Stderr)
+	opt.Progress = func(done int64, _ time.Time) {
+		progress.Show("compared %d of %d requests", done, report.Log.Entries)
+	}
 	study, err := replay.Examine(cmd.Context(), log, report, variants, opt)
-	progress.end()
+	progress.End()
 	if err != nil {
 		return err
 	}

@@ -1,4 +1,4 @@
-package main
+package migratecmd
 
 import (
 	"fmt"
@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"golang.org/x/net/html"
+
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
 )
 
 // reportFiles has a log in which, within one second, annika asks 12 times and bertil 8 times.
@@ -27,7 +29,7 @@ func reportFiles() map[string]string {
 func reportText(t *testing.T, page string) string {
 	t.Helper()
 	var text strings.Builder
-	for n := range must(html.Parse(strings.NewReader(page))).Descendants() {
+	for n := range commandtest.Must(html.Parse(strings.NewReader(page))).Descendants() {
 		loads := slices.ContainsFunc(n.Attr, func(a html.Attribute) bool {
 			return a.Key == "src" || a.Key == "href" && !strings.HasPrefix(a.Val, "#")
 		})
@@ -42,7 +44,7 @@ func reportText(t *testing.T, page string) string {
 }
 
 func TestReplayHTML(t *testing.T) {
-	folder(t, reportFiles())
+	commandtest.Chdir(t, reportFiles())
 	for args, tt := range map[string]struct{ has, lacks []string }{
 		"a.log": {has: []string{"1 of 2 keys would be limited.", "10 % of the requests", "203.0.113.7, 2 times", "from 24 Dec 2026, 08:00:00",
 			"With half the rate, 2 keys", "With twice the rate, 0 keys", "203.0.113.8 (3)", "GET /orders", "<script>x</script>", "Part of the log"}},
@@ -58,18 +60,18 @@ func TestReplayHTML(t *testing.T) {
 			lacks: []string{"twice"},
 		},
 	} {
-		got := drossel(t, reportFiles()["a.log"], strings.Fields("replay --nodes 1 --html - "+args)...)
-		if got.code != 0 || !strings.HasPrefix(got.out, "<!doctype html>") {
+		got := drossel.Run(t, reportFiles()["a.log"], strings.Fields("replay --nodes 1 --html - "+args)...)
+		if got.Code != 0 || !strings.HasPrefix(got.Stdout, "<!doctype html>") {
 			t.Fatalf("%s: %+v", args, got)
 		}
-		text := reportText(t, got.out)
+		text := reportText(t, got.Stdout)
 		for _, want := range tt.has {
 			if !strings.Contains(text, want) {
 				t.Errorf("%s: the page lacks %q: %s", args, want, text)
 			}
 		}
 		for _, unwanted := range append(tt.lacks, "sesame", "ZgotmplZ", "NaN") { // the second marks a value that html/template has refused
-			if strings.Contains(got.out, unwanted) {
+			if strings.Contains(got.Stdout, unwanted) {
 				t.Errorf("%s: the page has %q", args, unwanted)
 			}
 		}
@@ -80,7 +82,7 @@ func TestReplayHTMLKeepsFiles(t *testing.T) {
 	files := reportFiles()
 	packed := zipped(t, files["a.log"])
 	files["cut.gz"] = packed[:len(packed)-6]
-	folder(t, files)
+	commandtest.Chdir(t, files)
 	for args, want := range map[string]string{
 		"--html old.html cut.gz":                 "no HTML report was written",
 		"--html old.html shadow.yaml":            "no line was understood",
@@ -94,18 +96,19 @@ func TestReplayHTMLKeepsFiles(t *testing.T) {
 		"--html - --json a.log":                  "give --html a file",
 		"--hide-keys a.log":                      "add --html",
 	} {
-		if got := drossel(t, "", strings.Fields("replay --nodes 1 "+args)...); got.code == 0 || !strings.Contains(got.errors, want) {
+		if got := drossel.Run(t, "", strings.Fields("replay --nodes 1 "+args)...); got.Code == 0 ||
+			!strings.Contains(got.Stderr, want) {
 			t.Errorf("%s: %+v, want %q", args, got, want)
 		}
 	}
-	for _, f := range must(os.ReadDir(".")) {
-		if want, ok := files[f.Name()]; !ok || string(must(os.ReadFile(f.Name()))) != want {
+	for _, f := range commandtest.Must(os.ReadDir(".")) {
+		if want, ok := files[f.Name()]; !ok || string(commandtest.Must(os.ReadFile(f.Name()))) != want {
 			t.Errorf("a failed run has written %s", f.Name())
 		}
 	}
 	for _, name := range []string{"old.html", "new.html"} {
-		got := drossel(t, "", "replay", "a.log", "--json", "--html", name)
-		if got.code != 0 || !strings.Contains(got.out, `"denied":2`) || !strings.HasSuffix(string(must(os.ReadFile(name))), "</html>\n") {
+		got := drossel.Run(t, "", "replay", "a.log", "--json", "--html", name)
+		if got.Code != 0 || !strings.Contains(got.Stdout, `"denied":2`) || !strings.HasSuffix(string(commandtest.Must(os.ReadFile(name))), "</html>\n") {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}

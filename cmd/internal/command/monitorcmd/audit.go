@@ -1,4 +1,4 @@
-package main
+package monitorcmd
 
 import (
 	"cmp"
@@ -18,6 +18,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/node"
 )
 
@@ -27,7 +29,8 @@ type auditFlags struct {
 	asJSON, follow bool
 }
 
-func auditCommand() *cobra.Command {
+// Audit returns the command "drossel audit".
+func Audit() *cobra.Command {
 	var f auditFlags
 	cmd := &cobra.Command{
 		Use:   "audit",
@@ -59,7 +62,7 @@ Exit codes: 0 all nodes answered, 2 some did not, and are listed.`,
 		"show changes since this `TIME`: an age such as 12h or 30d, or a date such as 2026-01-31 or "+
 			"2026-01-31T08:00:00Z")
 	flags.BoolVar(&f.follow, "follow", false, "keep running, and print new changes")
-	addFlags(cmd, &f.addr, &f.asJSON)
+	remote.AddQueryFlags(cmd, &f.addr, &f.asJSON)
 	return cmd
 }
 
@@ -96,7 +99,7 @@ type recordID struct {
 }
 
 func (f *auditFlags) run(cmd *cobra.Command, since time.Time) error {
-	out := tableOut(cmd)
+	out := output.TableWriter(cmd)
 	show := printChanges
 	if f.asJSON {
 		show = jsonChanges
@@ -117,7 +120,7 @@ func (f *auditFlags) run(cmd *cobra.Command, since time.Time) error {
 			})
 			for i := range records {
 				if r := &records[i]; r.Action == "audit.gap" {
-					fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning:", printable(r.Node+": "+r.Detail))
+					fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning:", output.Printable(r.Node+": "+r.Detail))
 				}
 			}
 			return show(out, records)
@@ -156,7 +159,7 @@ func (f *auditFlags) read(
 	for {
 		var got node.AuditPage
 		path := "/v1/audit?after=" + url.QueryEscape(after.UTC().Format(time.RFC3339Nano))
-		if err := (client{f.addr}).ask(ctx, http.MethodGet, path, nil, &got); err != nil {
+		if err := (remote.Client{Addr: f.addr}).Ask(ctx, http.MethodGet, path, nil, &got); err != nil {
 			return nil, err
 		}
 		maps.Copy(missing, got.Missing) // a node may miss a single page
@@ -179,7 +182,8 @@ func missingAuditError(missing map[string]string) error {
 	for _, id := range slices.Sorted(maps.Keys(missing)) {
 		lines = append(lines, id+": "+missing[id])
 	}
-	return cli.Unknown(errors.New("changes made through these nodes are missing: " + printable(strings.Join(lines, "; "))))
+	return cli.Unknown(errors.New("changes made through these nodes are missing: " +
+		output.Printable(strings.Join(lines, "; "))))
 }
 
 func jsonChanges(out io.Writer, records []node.AuditRecord) error {
@@ -197,7 +201,7 @@ func printChanges(out io.Writer, records []node.AuditRecord) error {
 	if len(records) == 0 {
 		return nil
 	}
-	rows := newTable(out)
+	rows := output.NewTable(out)
 	fmt.Fprintln(rows, "TIME\tNODE\tACTION\tWHO\tWHAT")
 	cell := strings.NewReplacer("\t", " ", "\n", " ")
 	for i := range records {

@@ -1,13 +1,14 @@
-package main
+package monitorcmd
 
 import (
+	"io"
+	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
-	"github.com/drossel-dev/drossel/transport/web"
 )
 
 func TestReadSince(t *testing.T) {
@@ -27,49 +28,19 @@ func TestReadSince(t *testing.T) {
 	}
 }
 
-// TestAuditCommand: what a command changes, with its reason, is what audit shows.
-func TestAuditCommand(t *testing.T) {
-	addr := serve(t)["http"]
-	if s := drossel(t, "", "check", "api", "ann", "--addr", addr); s.code != 0 {
-		t.Fatalf("%+v", s)
-	}
-	if s := drossel(t, "", "token", "new", "ops", "--role", "admin", "--addr", addr, "--reason", "first\n one"); s.code != 0 {
-		t.Fatalf("%+v", s)
-	}
-	for _, c := range []struct {
-		args string
-		code int
-		want []string
-	}{
-		{"audit", 0, []string{"WHO", "token.new", "no token 127.0.0.1:", "ops: role admin", "reason: first one"}},
-		{"audit --json", 0, []string{`{"time":"`, `"action":"token.new"`, `"via":"api"`, `"reason":"first one"`}},
-		{"audit --since 2099-01-01", 0, []string{""}},
-		{"limits set --help", 0, []string{"--reason"}},
-		{"forget-key api", 1, []string{"want a policy and the parts"}},
-		{"forget-key --attr user", 1, []string{"NAME=VALUE"}},
-		{"forget-key api ann --dry-run", 0, []string{"would be removed: the counters for the key ann of policy api"}},
-		{"forget-key api ann --keep-counts", 0, []string{"remains: the key's counts, which are stored under its hash"}},
-		{"forget-key --attr user=ann --json", 0, []string{`"parts":["ann"],"limits":false,"counted":true`}},
-		{"forget-key --attr user=ann --json", 0, []string{`"counted":false`}},
-		{"forget-key none ann", 1, []string{"unknown policy"}},
-		{"audit --since soon", 1, []string{"--since is"}},
-	} {
-		s := drossel(t, "", append(strings.Fields(c.args), "--addr", addr)...)
-		for _, want := range c.want {
-			if s.code != c.code || !strings.Contains(s.out+s.errors, want) {
-				t.Errorf("%s: %+v, want %d and %q", c.args, s, c.code, want)
-			}
+func TestAuditReportsWhatAnEarlierPageLacks(t *testing.T) {
+	stub := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Query().Get("after"), "2999") {
+			io.WriteString(w, "{}")
+			return
 		}
-	}
-}
-
-// TestCommandOfALaterVersion: a node that lacks what a command asks for is said to be too old.
-func TestCommandOfALaterVersion(t *testing.T) {
-	server := httptest.NewServer(web.Handler(nil, web.Config{}))
-	defer server.Close()
-	for _, command := range []string{"audit", "forget-key api ann"} {
-		if s := drossel(t, "", append(strings.Fields(command), "--addr", server.URL)...); s.code != cli.ExitUnknown || !strings.Contains(s.errors, "runs an older version") {
-			t.Errorf("%s: %+v", command, s)
-		}
+		io.WriteString(w, `{"more": true, "missing": {"n2": "timeout"},
+			"records": [{"time": "2999-01-01T00:00:00Z", "node": "n1", "action": "audit.gap", "detail": "5 records"}]}`)
+	}))
+	defer stub.Close()
+	s := drossel.Run(t, "", "audit", "--addr", stub.URL)
+	if s.Code != cli.ExitUnknown || !strings.Contains(s.Stderr, "n2: timeout") ||
+		!strings.Contains(s.Stderr, "n1: 5 records") {
+		t.Errorf("%+v", s)
 	}
 }

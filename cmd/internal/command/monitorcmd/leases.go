@@ -1,4 +1,4 @@
-package main
+package monitorcmd
 
 import (
 	"encoding/json"
@@ -6,15 +6,17 @@ import (
 	"io"
 	"net/http"
 	"strings"
-	"unicode"
 
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/node"
 )
 
-func leasesCommand() *cobra.Command {
+// Leases returns the command "drossel leases".
+func Leases() *cobra.Command {
 	var addr string
 	var asJSON bool
 	var top int
@@ -41,7 +43,8 @@ Exit codes: 0 all members answered, 1 some did not, 2 the node did not answer.`,
 				return fmt.Errorf("--top is %d, want 1 or more", top)
 			}
 			var s node.LeasesStatus
-			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/leases", nil, &s); err != nil {
+			client := remote.Client{Addr: addr}
+			if err := client.Ask(cmd.Context(), http.MethodGet, "/v1/leases", nil, &s); err != nil {
 				return err
 			}
 			s.Limit(top)
@@ -49,7 +52,7 @@ Exit codes: 0 all members answered, 1 some did not, 2 the node did not answer.`,
 			if asJSON {
 				show = func(out io.Writer, s *node.LeasesStatus) error { return json.NewEncoder(out).Encode(s) }
 			}
-			if err := show(tableOut(cmd), &s); err != nil {
+			if err := show(output.TableWriter(cmd), &s); err != nil {
 				return err
 			}
 			for _, m := range s.Members {
@@ -61,7 +64,7 @@ Exit codes: 0 all members answered, 1 some did not, 2 the node did not answer.`,
 			return nil
 		},
 	}
-	addFlags(cmd, &addr, &asJSON)
+	remote.AddQueryFlags(cmd, &addr, &asJSON)
 	cmd.Flags().IntVar(&top, "top", 20, "`NUMBER` of keys to list, by most leased tokens")
 	return cmd
 }
@@ -71,16 +74,17 @@ func printLeases(out io.Writer, s *node.LeasesStatus) error {
 		_, err := fmt.Fprintf(out, "no leases, as seen by %s\n", s.Node)
 		return err
 	}
-	w := newTable(out)
+	w := output.NewTable(out)
 	fmt.Fprintln(w, "POLICY\tKEY\tOWNER\tOUT\tLEASABLE\tBURST\tRENEWALS/S\tHOLDERS")
 	for i := range s.Groups {
 		g := &s.Groups[i]
-		key := printable(g.Key)
+		key := output.Printable(g.Key)
 		if key == "" && g.Policy == "" {
 			key = "id " + g.ID
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%.1f\t%s\n", printable(g.Policy), key, printable(g.Owner),
-			shortCount(g.Out), shortCount(g.Lendable), shortCount(g.Burst), g.RenewalRate, holders(g))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%.1f\t%s\n", output.Printable(g.Policy), key, output.Printable(g.Owner),
+			output.ShortCount(g.Out), output.ShortCount(g.Lendable), output.ShortCount(g.Burst), g.RenewalRate,
+			FormatHolders(g))
 	}
 	if err := w.Flush(); err != nil {
 		return err
@@ -92,26 +96,15 @@ func printLeases(out io.Writer, s *node.LeasesStatus) error {
 	return nil
 }
 
-// holders formats the holders of a key's leases, with their tokens and deny leases.
-func holders(g *node.LeasedGroup) string {
+// FormatHolders formats the holders of a key's leases, with their tokens and deny leases.
+func FormatHolders(g *node.LeasedGroup) string {
 	var all []string
 	for _, h := range g.Holders {
-		text := fmt.Sprintf("%s %d", printable(h.Node), h.Lent)
+		text := fmt.Sprintf("%s %d", output.Printable(h.Node), h.Lent)
 		if h.DenySecs > 0 {
-			text += fmt.Sprintf(" (denies for %s)", formatSeconds(h.DenySecs))
+			text += fmt.Sprintf(" (denies for %s)", output.FormatSeconds(h.DenySecs))
 		}
 		all = append(all, text)
 	}
 	return strings.Join(all, ", ")
-}
-
-// printable replaces unprintable characters with '?', so that text from clients cannot control the
-// terminal.
-func printable(text string) string {
-	return strings.Map(func(r rune) rune {
-		if unicode.IsPrint(r) {
-			return r
-		}
-		return '?'
-	}, text)
 }

@@ -1,4 +1,4 @@
-package main
+package monitorcmd
 
 import (
 	"encoding/json"
@@ -11,12 +11,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/doctor"
 	"github.com/drossel-dev/drossel/node"
 )
 
-// membersCommand lists the members if it is called without a subcommand.
-func membersCommand() *cobra.Command {
+// Members lists the members if it is called without a subcommand.
+func Members() *cobra.Command {
 	cmd := membersListCommand()
 	cmd.Use, cmd.Aliases = "members", []string{"member"}
 	cmd.Short, cmd.Long = "Inspect and remove cluster members", "Without a command, this is drossel members list."
@@ -64,7 +66,8 @@ acknowledge each other and an owner for every partition, so scripts can wait for
 				return fmt.Errorf("--expect is %d, want 0 or more", expect)
 			}
 			var members []node.MemberStatus
-			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/members", nil, &members); err != nil {
+			client := remote.Client{Addr: addr}
+			if err := client.Ask(cmd.Context(), http.MethodGet, "/v1/members", nil, &members); err != nil {
 				return err
 			}
 			show := printMembers
@@ -73,7 +76,7 @@ acknowledge each other and an owner for every partition, so scripts can wait for
 					return json.NewEncoder(out).Encode(members)
 				}
 			}
-			if err := show(tableOut(cmd), members); err != nil {
+			if err := show(output.TableWriter(cmd), members); err != nil {
 				return err
 			}
 			if wrong := unhealthy(members, expect); wrong != "" {
@@ -82,7 +85,7 @@ acknowledge each other and an owner for every partition, so scripts can wait for
 			return nil
 		},
 	}
-	addFlags(cmd, &addr, &asJSON)
+	remote.AddQueryFlags(cmd, &addr, &asJSON)
 	cmd.Flags().IntVar(&expect, "expect", 0, "fail unless the cluster is healthy with this `NUMBER` of members")
 	return cmd
 }
@@ -100,7 +103,8 @@ Exit codes: 0 found, whatever its state, 1 no such member, 2 the node did not an
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var members []node.MemberStatus
-			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/members", nil, &members); err != nil {
+			client := remote.Client{Addr: addr}
+			if err := client.Ask(cmd.Context(), http.MethodGet, "/v1/members", nil, &members); err != nil {
 				return err
 			}
 			i := slices.IndexFunc(members, func(m node.MemberStatus) bool { return m.ID == args[0] })
@@ -108,12 +112,12 @@ Exit codes: 0 found, whatever its state, 1 no such member, 2 the node did not an
 			case i < 0:
 				return fmt.Errorf("no member is named %q: see drossel members list", args[0])
 			case asJSON:
-				return printJSON(cmd.OutOrStdout(), members[i])
+				return output.PrintJSON(cmd.OutOrStdout(), members[i])
 			}
-			return printMembers(wideOut{cmd.OutOrStdout()}, members[i:i+1])
+			return printMembers(output.WideWriter{Writer: cmd.OutOrStdout()}, members[i:i+1])
 		},
 	}
-	addAddr(cmd, &addr)
+	remote.AddAddrFlags(cmd, &addr)
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
 	return cmd
 }
@@ -162,12 +166,12 @@ func unhealthy(members []node.MemberStatus, expect int) string {
 
 func printMembers(out io.Writer, members []node.MemberStatus) error {
 	var folded string
-	if !isWide(out) {
+	if !output.IsWide(out) {
 		members, folded = foldGuests(members)
 	}
-	w := newTable(out)
+	w := output.NewTable(out)
 	rare := func(cells ...string) string { // formats columns that only --wide shows
-		if !isWide(out) {
+		if !output.IsWide(out) {
 			return ""
 		}
 		return strings.Join(cells, "\t") + "\t"
@@ -183,7 +187,7 @@ func printMembers(out io.Writer, members []node.MemberStatus) error {
 			link = "(asked)"
 		}
 		fmt.Fprintf(w, "%s\t%s%s\t%s%s\t%s\t",
-			m.ID, zone(m.Zone), m.State, rare(dash(m.Peer)), dash(link), span(m.HeardSecs))
+			m.ID, zone(m.Zone), m.State, rare(output.Dash(m.Peer)), output.Dash(link), span(m.HeardSecs))
 		warnings = append(warnings, policyWarnings(&m)...)
 		s := m.Status
 		if s == nil {
@@ -201,7 +205,8 @@ func printMembers(out io.Writer, members []node.MemberStatus) error {
 		}
 		fmt.Fprintf(w, "%s%d\t%d\t%s%s\t%s\n",
 			rare(span(m.AcknowledgedSecs), span(s.AuthoritySecs)), s.Partitions, s.Copies,
-			rare(shortCount(int64(s.Groups)), s.Epoch, fmt.Sprint(s.Incarnation)), formatSeconds(s.UptimeSecs), policies)
+			rare(output.ShortCount(int64(s.Groups)), s.Epoch, fmt.Sprint(s.Incarnation)),
+			output.FormatSeconds(s.UptimeSecs), policies)
 		if s.Waits != "" {
 			warnings = append(warnings, m.ID+" "+s.Waits)
 			selfWarns = selfWarns || m.Self
@@ -245,14 +250,7 @@ func zoneColumn[Row any](rows []Row, zoneOf func(Row) string) func(cell string) 
 	if !slices.ContainsFunc(rows, func(r Row) bool { return zoneOf(r) != "" }) {
 		return func(string) string { return "" }
 	}
-	return func(cell string) string { return printable(dash(cell)) + "\t" }
-}
-
-func dash(text string) string {
-	if text == "" {
-		return "-"
-	}
-	return text
+	return func(cell string) string { return output.Printable(output.Dash(cell)) + "\t" }
 }
 
 // span formats an optional number of seconds for a table.
@@ -260,5 +258,85 @@ func span(seconds *float64) string {
 	if seconds == nil {
 		return "-"
 	}
-	return formatSeconds(*seconds)
+	return output.FormatSeconds(*seconds)
+}
+
+func membersRemoveCommand() *cobra.Command {
+	var addr string
+	cmd := &cobra.Command{
+		Aliases: []string{"forget"},
+		Use:     "rm NAME",
+		Short:   "Remove a member that is permanently gone",
+		Long: `Has the node at --addr remove a voting member without a quorum, and notify the others.
+Use it when so many members are gone that no quorum is left. With a quorum, an
+unreachable member is removed automatically after --remove-after.
+
+Members without a quorum continue on their own after --recover-after, but limits with
+"on_unreachable: deny" stay closed until you remove the missing members. So do keys
+whose owner and replica are both missing, until --recover-after has passed.
+
+The command also gives up the API keys, customer records, overrides and top-ups that
+only the member's data directory has, if the cluster waits for them. A member that is
+back with an empty directory then stays a member.
+
+Never remove a member that is still running behind a network partition: both sides would
+decide, and admit up to twice the limit.
+
+Exit codes: 0 removed, 1 no such member or it is still running, 2 the node did not
+answer.`,
+		Example: "  drossel members rm n2 --addr 127.0.0.1:7082",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			in := struct {
+				Member string `json:"member"`
+			}{args[0]}
+			var out struct {
+				Forgotten string `json:"forgotten"`
+			}
+			client := remote.Client{Addr: addr}
+			if err := client.Ask(cmd.Context(), http.MethodPost, "/v1/members/forget", in, &out); err != nil {
+				return err
+			}
+			return output.PrintResult(cmd, out, "removed %s\n", out.Forgotten)
+		},
+	}
+	remote.AddChangeFlags(cmd, &addr)
+	return cmd
+}
+
+// maxGuestRows is how many guests a table lists without --wide.
+const maxGuestRows = 10
+
+// isServingGuest reports whether m is a guest that has routes to all owners.
+func isServingGuest(m node.MemberStatus) bool {
+	return !m.Listed && m.Status != nil && m.Status.State == "guest" && m.Status.Waits == ""
+}
+
+// foldGuests omits the guests of a large fleet, except a few that need attention. summary counts the rest.
+func foldGuests(members []node.MemberStatus) (shown []node.MemberStatus, summary string) {
+	self := slices.IndexFunc(members, func(m node.MemberStatus) bool { return m.Self && m.Status != nil })
+	if self < 0 {
+		return members, ""
+	}
+	var healthy, others int
+	for _, m := range members {
+		switch {
+		case m.Listed || m.Self:
+			shown = append(shown, m)
+		case isServingGuest(m) && len(policyWarnings(&m)) == 0 && m.Status.Policies == members[self].Status.Policies:
+			healthy++
+		default:
+			others++
+			if others <= maxGuestRows {
+				shown = append(shown, m)
+			}
+		}
+	}
+	switch {
+	case healthy+others <= maxGuestRows:
+		return members, ""
+	case others > maxGuestRows:
+		return shown, fmt.Sprintf("more guests: %d healthy, %d not (--wide lists them)\n", healthy, others-maxGuestRows)
+	}
+	return shown, fmt.Sprintf("more guests: %d healthy (--wide lists them)\n", healthy)
 }

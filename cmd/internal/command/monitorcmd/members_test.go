@@ -1,10 +1,13 @@
-package main
+package monitorcmd
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"testing"
 
+	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
 	"github.com/drossel-dev/drossel/node"
 )
 
@@ -142,5 +145,66 @@ func TestPrintPartitions(t *testing.T) {
 		"1          -     -      0     -       -        -\n"
 	if err != nil || out.String() != want {
 		t.Errorf("%v:\n%s\nwant\n%s", err, out.String(), want)
+	}
+}
+
+func TestGetMember(t *testing.T) {
+	run := drossel.LiveNode(t, commandtest.PoliciesWithRate("60/min"))
+	name := strings.Fields(strings.Split(run("members", cli.ExitYes).Stdout, "\n")[1])[0]
+	run("members get "+name, cli.ExitYes, name, "INCARNATION")
+	run("members get "+name+" --json", cli.ExitYes, `{"id":"`+name)
+	run("members get nobody", cli.ExitNo, "drossel members list")
+}
+
+func TestMembersOfAThousand(t *testing.T) {
+	var members []node.MemberStatus
+	for i := range 1000 {
+		m := node.MemberStatus{ID: fmt.Sprint("web-", i), Self: i == 500, State: "guest", Listed: i < 31}
+		m.Status = &node.Status{State: "guest", RingPartitions: 31}
+		if m.Listed {
+			m.State = "active"
+			m.Status.State = "active"
+			m.Status.Partitions = 1
+		}
+		members = append(members, m)
+	}
+	want := func(maxLines int, text string) {
+		t.Helper()
+		var out strings.Builder
+		if err := printMembers(&out, members); err != nil {
+			t.Fatal(err)
+		}
+		if got := out.String(); strings.Count(got, "\n") > maxLines || !strings.Contains(got, text) {
+			t.Errorf("want up to %d lines with %q, got:\n%s", maxLines, text, got)
+		}
+	}
+	want(34, "more guests: 968 healthy (")
+	if why := unhealthy(members, 1000); why != "" {
+		t.Errorf("a healthy fleet: %s", why)
+	}
+	for _, m := range members[700:] {
+		m.Status.Waits = "is cut off"
+	}
+	want(55, "more guests: 668 healthy, 290 not")
+	if why := unhealthy(members, 0); !strings.HasPrefix(why, "web-700 ") {
+		t.Errorf("with guests that are cut off: %q", why)
+	}
+}
+
+// TestMembersOverruled: the table says which nodes go by an applied edition in place of their own file.
+func TestMembersOverruled(t *testing.T) {
+	all := whole()
+	for i := range all {
+		all[i].Status.Policies = "edition 3 (4f1c09ab)"
+	}
+	all[1].Status.Overruled = "file limits.yaml"
+	var out bytes.Buffer
+	if err := printMembers(&out, all); err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(out.String()) {
+		if got, want := strings.Contains(line, "revision 3 (4f1c09ab), not local"), strings.HasPrefix(line, "n2 "); got != want {
+			t.Errorf("%s", line)
+		}
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package monitorcmd
 
 import (
 	"encoding/json"
@@ -11,10 +11,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/node"
 )
 
-func ringCommand() *cobra.Command {
+// Ring returns the command "drossel ring".
+func Ring() *cobra.Command {
 	var addr string
 	var asJSON bool
 	cmd := &cobra.Command{
@@ -32,23 +35,24 @@ and the moves since it started.
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var r node.RingStatus
-			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/ring", nil, &r); err != nil {
+			client := remote.Client{Addr: addr}
+			if err := client.Ask(cmd.Context(), http.MethodGet, "/v1/ring", nil, &r); err != nil {
 				return err
 			}
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(r)
 			}
-			return printRing(tableOut(cmd), &r)
+			return printRing(output.TableWriter(cmd), &r)
 		},
 	}
-	addFlags(cmd, &addr, &asJSON)
+	remote.AddQueryFlags(cmd, &addr, &asJSON)
 	cmd.AddCommand(partitionsCommand())
 	return cmd
 }
 
 func printRing(out io.Writer, r *node.RingStatus) error {
-	printWrapped(out, "epoch %s as seen by %s: %s\n\n", r.Epoch, r.Node, r.Parameters)
-	w := newTable(out)
+	output.PrintWrapped(out, "epoch %s as seen by %s: %s\n\n", r.Epoch, r.Node, r.Parameters)
+	w := output.NewTable(out)
 	fmt.Fprintln(w, "MEMBER\tOWNS\tSHARE\tTARGET\tREPLICAS\tIF LOST")
 	for _, m := range r.Members {
 		var next []string
@@ -62,17 +66,17 @@ func printRing(out io.Writer, r *node.RingStatus) error {
 		return err
 	}
 	h, m := r.Here, r.Moves
-	printWrapped(out, "\n%s decides %d, awaits acknowledgement for %d, is handing over %d, and replicates %d.\n"+
+	output.PrintWrapped(out, "\n%s decides %d, awaits acknowledgement for %d, is handing over %d, and replicates %d.\n"+
 		"%d have no replica, and %d no known owner. Terms are %d to %d.\n",
 		r.Node, h.Open, h.Claimed, h.Frozen, h.Copies, h.Uncopied, h.Unclaimed, h.LowestTerm, h.HighestTerm)
-	printWrapped(out, "%d were handed over (median %s, max %s), %d received, and %d taken over, "+
+	output.PrintWrapped(out, "%d were handed over (median %s, max %s), %d received, and %d taken over, "+
 		"%d of them without a replica.\n",
-		m.Given, formatSeconds(m.MedianSecs), formatSeconds(m.MaxSecs), m.Received, m.Minted, m.Blank)
+		m.Given, output.FormatSeconds(m.MedianSecs), output.FormatSeconds(m.MaxSecs), m.Received, m.Minted, m.Blank)
 	if len(m.Last) == 0 {
 		return nil
 	}
 	fmt.Fprint(out, "\nrecent moves:\n")
-	w = newTable(out)
+	w = output.NewTable(out)
 	for i := range m.Last {
 		fmt.Fprintf(w, "%d\t%s\n", m.Last[i].Partition, formatMove(&m.Last[i]))
 	}
@@ -92,7 +96,7 @@ func formatMove(m *node.PartitionMove) string {
 	default:
 		text += " from " + m.From
 	}
-	return fmt.Sprintf("%s %s ago", text, formatSeconds(m.AgoSecs))
+	return fmt.Sprintf("%s %s ago", text, output.FormatSeconds(m.AgoSecs))
 }
 
 func partitionsCommand() *cobra.Command {
@@ -114,21 +118,22 @@ func partitionsCommand() *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var all []node.PartitionStatus
-			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/ring/partitions", nil, &all); err != nil {
+			client := remote.Client{Addr: addr}
+			if err := client.Ask(cmd.Context(), http.MethodGet, "/v1/ring/partitions", nil, &all); err != nil {
 				return err
 			}
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(all)
 			}
-			return printPartitions(tableOut(cmd), all)
+			return printPartitions(output.TableWriter(cmd), all)
 		},
 	}
-	addFlags(cmd, &addr, &asJSON)
+	remote.AddQueryFlags(cmd, &addr, &asJSON)
 	return cmd
 }
 
 func printPartitions(out io.Writer, all []node.PartitionStatus) error {
-	w := newTable(out)
+	w := output.NewTable(out)
 	fmt.Fprintln(w, "PARTITION\tHERE\tOWNER\tTERM\tTARGET\tREPLICA\tLAST")
 	for i := range all {
 		p := &all[i]
@@ -136,8 +141,8 @@ func printPartitions(out io.Writer, all []node.PartitionStatus) error {
 		if p.Last != nil {
 			last = formatMove(p.Last)
 		}
-		fmt.Fprintf(w, "%d\t%s\t%s\t%d\t%s\t%s\t%s\n", p.Partition, dash(p.Here), dash(p.Owner), p.Term, dash(p.Placed),
-			dash(p.CopyAt), last)
+		fmt.Fprintf(w, "%d\t%s\t%s\t%d\t%s\t%s\t%s\n", p.Partition, output.Dash(p.Here), output.Dash(p.Owner), p.Term,
+			output.Dash(p.Placed), output.Dash(p.CopyAt), last)
 	}
 	return w.Flush()
 }

@@ -1,4 +1,4 @@
-package main
+package monitorcmd
 
 import (
 	"cmp"
@@ -13,11 +13,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/node"
 )
 
-func statusCommand() *cobra.Command {
+// Status returns the command "drossel status".
+func Status() *cobra.Command {
 	var addr string
 	cmd := &cobra.Command{
 		Use:   "status",
@@ -31,14 +34,14 @@ Requires the role read.
 Exit codes: 0 healthy, 1 unhealthy, 2 the node did not answer.`,
 		Example:     "  drossel status\n  drossel status --addr 10.0.0.7:7080 --json",
 		Args:        cobra.NoArgs,
-		Annotations: map[string]string{exitIsDecision: ""},
+		Annotations: map[string]string{cli.ExitIsDecision: ""},
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			s, err := client{addr}.status(cmd)
+			s, err := fetchStatus(cmd, remote.Client{Addr: addr})
 			if err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
-				err = printJSON(cmd.OutOrStdout(), s)
+			if output.WantsJSON(cmd) {
+				err = output.PrintJSON(cmd.OutOrStdout(), s)
 			} else {
 				err = s.print(cmd.OutOrStdout())
 			}
@@ -48,8 +51,8 @@ Exit codes: 0 healthy, 1 unhealthy, 2 the node did not answer.`,
 			return err
 		},
 	}
-	addAddr(cmd, &addr)
-	addJSON(cmd)
+	remote.AddAddrFlags(cmd, &addr)
+	output.AddJSONFlag(cmd)
 	return cmd
 }
 
@@ -72,13 +75,13 @@ type clusterStatus struct {
 	Finalized *bool `json:"finalized,omitempty"`
 }
 
-func (c client) status(cmd *cobra.Command) (*clusterStatus, error) {
+func fetchStatus(cmd *cobra.Command, c remote.Client) (*clusterStatus, error) {
 	ctx := cmd.Context()
 	var members []node.MemberStatus
-	if err := c.ask(ctx, http.MethodGet, "/v1/members", nil, &members); err != nil {
+	if err := c.Ask(ctx, http.MethodGet, "/v1/members", nil, &members); err != nil {
 		return nil, err
 	}
-	o, err := c.overview(ctx, topQuestion{hide: true})
+	o, err := fetchOverview(ctx, c, topQuestion{hide: true})
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +110,7 @@ func (c client) status(cmd *cobra.Command) (*clusterStatus, error) {
 		s.Warnings = append(s.Warnings, policyWarnings(&m)...)
 	}
 	var breakers node.BreakerStatus
-	if err := c.ask(ctx, http.MethodGet, "/v1/breakers", nil, &breakers); err != nil {
+	if err := c.Ask(ctx, http.MethodGet, "/v1/breakers", nil, &breakers); err != nil {
 		return nil, err
 	}
 	for _, b := range breakers.Breakers {
@@ -120,9 +123,9 @@ func (c client) status(cmd *cobra.Command) (*clusterStatus, error) {
 	s.OpenBreakers = slices.Compact(s.OpenBreakers)
 
 	var upgrade node.UpgradeStatus
-	if err := c.ask(ctx, http.MethodGet, "/v1/upgrade", nil, &upgrade); err == nil {
+	if err := c.Ask(ctx, http.MethodGet, "/v1/upgrade", nil, &upgrade); err == nil {
 		s.Finalized = &upgrade.Finalized
-	} else if !errors.Is(err, errUnsupported) {
+	} else if !errors.Is(err, remote.ErrUnsupported) {
 		return nil, err
 	}
 	return s, nil
@@ -136,8 +139,8 @@ func latest(rates []float64) float64 {
 }
 
 func (s *clusterStatus) print(out io.Writer) error {
-	t := newTable(out)
-	row := func(name, value string) { fmt.Fprintf(t, "%s:\t%s\n", name, printable(value)) }
+	t := output.NewTable(out)
+	row := func(name, value string) { fmt.Fprintf(t, "%s:\t%s\n", name, output.Printable(value)) }
 	row("Cluster", fmt.Sprintf("%s, as seen by %s", s.Cluster, s.Node))
 	if s.Healthy {
 		row("Health", "healthy")
@@ -151,8 +154,8 @@ func (s *clusterStatus) print(out io.Writer) error {
 	for _, name := range slices.Sorted(maps.Keys(s.Policies)) {
 		policies = append(policies, fmt.Sprintf("%s on %s", name, english.Count(s.Policies[name], "member", "members")))
 	}
-	row("Members", dash(strings.Join(states, ", ")))
-	row("Policies", dash(strings.Join(policies, "; ")))
+	row("Members", output.Dash(strings.Join(states, ", ")))
+	row("Policies", output.Dash(strings.Join(policies, "; ")))
 	row("Checks", fmt.Sprintf("%s/s admitted, %s/s denied, %s/s of these by a fallback",
 		perSecond(s.Admitted), perSecond(s.Denied), perSecond(s.Fallback)))
 	row("Open breakers", cmp.Or(strings.Join(s.OpenBreakers, ", "), "none"))

@@ -1,11 +1,17 @@
-package main
+package monitorcmd
 
 import (
+	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
+	"github.com/drossel-dev/drossel/node"
 )
 
 func TestStatusReportsCapacity(t *testing.T) {
@@ -29,7 +35,7 @@ func TestStatusReportsCapacity(t *testing.T) {
 			}
 		}))
 		var out strings.Builder
-		cmd := statusCommand()
+		cmd := Status()
 		cmd.SetOut(&out)
 		cmd.SetErr(&out)
 		cmd.SetArgs([]string{"--addr", server.Listener.Addr().String()})
@@ -39,4 +45,27 @@ func TestStatusReportsCapacity(t *testing.T) {
 			t.Errorf("%s: got %v, want %q in:\n%s", capacity, err, want, &out)
 		}
 	}
+}
+
+func TestStatus(t *testing.T) {
+	run := drossel.LiveNode(t, commandtest.PoliciesWithRate("60/min"))
+	run("status", cli.ExitYes, " healthy\n", "1 active", "Open breakers:  none")
+	run("breaker open api", cli.ExitYes)
+	run("status --json", cli.ExitYes, `"healthy":true`, `"members":{"active":1}`, `"open_breakers":["api"]`)
+	run("policy list", cli.ExitYes, "NAME", "api   user  api")
+
+	// A member does not answer.
+	stub := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/v1/members":
+			json.NewEncoder(w).Encode([]node.MemberStatus{{ID: "n2", State: "lost", Listed: true}})
+		case "/v1/upgrade": // as in the previous release
+			http.Error(w, `{"error":{"message":"no such path"}}`, http.StatusNotFound)
+		default:
+			io.WriteString(w, "{}")
+		}
+	}))
+	run("status --addr "+stub.URL, cli.ExitNo, "unhealthy: n2 ", "1 lost")
+	stub.Close()
+	run("status --addr "+stub.URL, cli.ExitUnknown)
 }

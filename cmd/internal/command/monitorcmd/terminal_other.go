@@ -1,8 +1,10 @@
 //go:build !windows
 
-package main
+package monitorcmd
 
-import "os"
+import (
+	"os"
+)
 
 // enableANSI does nothing: only Windows consoles need it.
 func enableANSI(*os.File) {}

@@ -1,4 +1,4 @@
-package main
+package monitorcmd
 
 import (
 	"context"
@@ -16,11 +16,14 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/overview"
 )
 
-func topCommand() *cobra.Command {
+// Top returns the command "drossel top".
+func Top() *cobra.Command {
 	var addr string
 	var once, asJSON bool
 	var s topScreen
@@ -44,7 +47,7 @@ figures once.
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s.policy = strings.Join(args, "")
-			o, err := client{addr}.overview(cmd.Context(), s.topQuestion)
+			o, err := fetchOverview(cmd.Context(), remote.Client{Addr: addr}, s.topQuestion)
 			if err != nil {
 				return err
 			}
@@ -52,13 +55,13 @@ figures once.
 			case asJSON:
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(o)
 			case once || !term.IsTerminal(int(os.Stdin.Fd())) || !term.IsTerminal(int(os.Stdout.Fd())):
-				s.print(tableOut(cmd))
+				s.print(output.TableWriter(cmd))
 				return nil
 			}
-			return s.runInTerminal(cmd.Context(), client{addr})
+			return s.runInTerminal(cmd.Context(), remote.Client{Addr: addr})
 		},
 	}
-	addFlags(cmd, &addr, &asJSON)
+	remote.AddQueryFlags(cmd, &addr, &asJSON)
 	cmd.Flags().BoolVar(&once, "once", false, "print the figures once and exit")
 	cmd.Flags().BoolVar(&s.hide, "hide-keys", false, "show hashes instead of keys, for screen sharing")
 	return cmd
@@ -71,21 +74,21 @@ type topQuestion struct {
 	hide   bool
 }
 
-func (c client) overview(ctx context.Context, q topQuestion) (*overview.Overview, error) {
+func fetchOverview(ctx context.Context, c remote.Client, q topQuestion) (*overview.Overview, error) {
 	query, o := url.Values{"policy": {q.policy}}, new(overview.Overview)
 	if q.hide {
 		query.Set("hide", "1")
 	}
-	return o, c.ask(ctx, http.MethodGet, "/ui/api/overview?"+query.Encode(), nil, o)
+	return o, c.Ask(ctx, http.MethodGet, "/ui/api/overview?"+query.Encode(), nil, o)
 }
 
 // findReason explains a denial by its ID, or the latest denial of a key.
-func (c client) findReason(ctx context.Context, text string, hide bool) (node.Reason, error) {
+func findReason(ctx context.Context, c remote.Client, text string, hide bool) (node.Reason, error) {
 	var answer struct {
 		node.Reason
 		Unknown string
 	}
-	err := c.ask(ctx, http.MethodPost, "/ui/api/why", map[string]any{"text": text, "hide": hide}, &answer)
+	err := c.Ask(ctx, http.MethodPost, "/ui/api/why", map[string]any{"text": text, "hide": hide}, &answer)
 	if answer.Unknown != "" {
 		err = errors.New(answer.Unknown)
 	}
@@ -100,7 +103,7 @@ const (
 	keyUp, keyDown, keyEscape = "\x1b[A", "\x1b[B", "\x1b"
 )
 
-func (s *topScreen) runInTerminal(ctx context.Context, c client) error {
+func (s *topScreen) runInTerminal(ctx context.Context, c remote.Client) error {
 	before, err := term.MakeRaw(int(os.Stdin.Fd()))
 	if err != nil {
 		return fmt.Errorf("cannot use this terminal, so try --once: %w", err)
@@ -112,7 +115,7 @@ func (s *topScreen) runInTerminal(ctx context.Context, c client) error {
 	s.run(ctx, c, pressedKeys(os.Stdin), func() {
 		width, height, err := term.GetSize(int(os.Stdout.Fd()))
 		if err != nil || height == 0 {
-			width, height = tableWidth, 24
+			width, height = output.TableWidth, 24
 		}
 		fmt.Print(toCorner + clearLine + strings.Join(s.frame(width, height), "\r\n"+clearLine))
 	})
@@ -141,7 +144,7 @@ func pressedKeys(in io.Reader) <-chan string {
 }
 
 // run redraws the screen until the user quits. A node that hangs does not block key presses.
-func (s *topScreen) run(ctx context.Context, c client, keys <-chan string, draw func()) {
+func (s *topScreen) run(ctx context.Context, c remote.Client, keys <-chan string, draw func()) {
 	second := time.NewTicker(time.Second)
 	defer second.Stop()
 	var answer <-chan func() // nil unless a request is in flight
@@ -171,13 +174,13 @@ func (s *topScreen) run(ctx context.Context, c client, keys <-chan string, draw 
 
 // ask queries the node in the background. The returned channel receives a function that applies the
 // response to the screen.
-func (s *topScreen) ask(ctx context.Context, c client) <-chan func() {
+func (s *topScreen) ask(ctx context.Context, c remote.Client) <-chan func() {
 	q, answer := s.topQuestion, make(chan func(), 1)
 	go func() {
-		o, err := c.overview(ctx, q)
+		o, err := fetchOverview(ctx, c, q)
 		var r node.Reason
 		if err == nil && q.why != "" {
-			r, err = c.findReason(ctx, q.why, q.hide)
+			r, err = findReason(ctx, c, q.why, q.hide)
 		}
 		answer <- func() {
 			s.failure = err

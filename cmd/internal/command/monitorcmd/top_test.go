@@ -1,4 +1,4 @@
-package main
+package monitorcmd
 
 import (
 	"context"
@@ -11,6 +11,8 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/overview"
 	"github.com/drossel-dev/drossel/node/page"
@@ -32,7 +34,7 @@ func TestTop(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var s topScreen
-	(<-s.ask(ctx, client{server.URL}))()
+	(<-s.ask(ctx, remote.Client{Addr: server.URL}))()
 	steps := []struct{ shows, press string }{
 		{">acme", keyDown}, {`>"bolt`, "\r"}, {`[2J" had used up api.`, "/acmq\x7fe\r"}, {"acme had used up api.", "n"}, {">alone", "p"}, {">api", "\r"},
 		{"policy api", "x"}, {"api is exhausted for #", "/nobody\r"}, {"no node has a denial", keyEscape}, {"LATEST DENIAL", " "}, {"paused", "q"},
@@ -40,7 +42,7 @@ func TestTop(t *testing.T) {
 	in, keyboard := io.Pipe()
 	defer keyboard.Close()
 	var screen string
-	s.run(ctx, client{server.URL}, pressedKeys(in), func() {
+	s.run(ctx, remote.Client{Addr: server.URL}, pressedKeys(in), func() {
 		if screen = strings.Join(s.frame(80, 24), "\n"); strings.Contains(screen, "\x1b") || strings.Count(screen, "\n") != 23 || len(s.frame(1, 1)) != 1 {
 			t.Errorf("the screen is %q", screen)
 		}
@@ -62,7 +64,7 @@ func TestTopFitsTheTerminal(t *testing.T) {
 	for width, want := range map[int]string{80: "drossel why", 120: "drossel override set --rate 2/h api " + key} {
 		lines := s.frame(width, 24)
 		for _, line := range lines {
-			if displayWidth(line) > width {
+			if output.DisplayWidth(line) > width {
 				t.Errorf("more than %d columns: %s", width, line)
 			}
 		}
@@ -73,10 +75,10 @@ func TestTopFitsTheTerminal(t *testing.T) {
 }
 
 func TestTopMarksBannedKeys(t *testing.T) {
-	run := liveNode(t, "{version: 1, policies: {login: {key: [user], limits: [{rate: 1/h}], block_for: 1h}}}")
+	run := drossel.LiveNode(t, "{version: 1, policies: {login: {key: [user], limits: [{rate: 1/h}], block_for: 1h}}}")
 	run("check login eve", cli.ExitYes)
 	run("check login eve", cli.ExitNo)
-	if s := run("top --once", cli.ExitYes, "; 1 banned"); !regexp.MustCompile(`(?m)^eve +login +banned `).MatchString(s.out) {
-		t.Errorf("eve is not marked:\n%s", s.out)
+	if s := run("top --once", cli.ExitYes, "; 1 banned"); !regexp.MustCompile(`(?m)^eve +login +banned `).MatchString(s.Stdout) {
+		t.Errorf("eve is not marked:\n%s", s.Stdout)
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package monitorcmd
 
 import (
 	"cmp"
@@ -10,13 +10,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/node/overview"
 )
 
 // print writes everything once.
 func (s *topScreen) print(out io.Writer) {
-	s.writeAnswers(out, tableWidth)
+	s.writeAnswers(out, output.TableWidth)
 	tables := []func(io.Writer){s.writeChecks, s.writeLimits, s.writeKeys}
 	if len(s.overview.FailingKeys) > 0 {
 		tables = append(tables, s.writeFailing)
@@ -26,7 +27,7 @@ func (s *topScreen) print(out io.Writer) {
 	}
 	for _, write := range append(tables, s.writeNodes) {
 		fmt.Fprintln(out)
-		t := newTable(out)
+		t := output.NewTable(out)
 		write(t)
 		t.Flush()
 	}
@@ -55,13 +56,13 @@ func (s *topScreen) frame(width, height int) []string {
 // reasonLines explains the denial. A command is shown on one line or not at all, because people copy it.
 func (s *topScreen) reasonLines(width int) (lines []string) {
 	r := *s.reason
-	if displayWidth(raiseCommand(&r)) > width-2 {
+	if output.DisplayWidth(raiseCommand(&r)) > width-2 {
 		r.Raise = "see drossel why " + r.ID.String()
 	}
 	var text strings.Builder
 	_ = printReason(&text, &r)
 	for _, line := range splitLines(text.String()) {
-		lines = append(lines, wrapText(line, width)...)
+		lines = append(lines, output.WrapText(line, width)...)
 	}
 	return lines
 }
@@ -73,8 +74,8 @@ func splitLines(text string) []string { return strings.Split(strings.TrimSuffix(
 func (s *topScreen) lists(width, height int) (lines []string) {
 	rows := func(write func(io.Writer)) []string {
 		var text strings.Builder
-		t := newTable(&text)
-		t.width = width - 1
+		t := output.NewTable(&text)
+		t.Width = width - 1
 		write(t)
 		t.Flush()
 		return splitLines(" " + strings.ReplaceAll(strings.TrimSuffix(text.String(), "\n"), "\n", "\n "))
@@ -101,7 +102,7 @@ func (s *topScreen) writeAnswers(out io.Writer, width int) {
 		state += ", paused"
 	}
 	title := fmt.Sprintf("%s, asked at %s, %s UTC%s", o.Cluster, o.AskedAt, o.Time.Format(time.TimeOnly), state)
-	fmt.Fprintf(out, "%s\n\n", printable(title))
+	fmt.Fprintf(out, "%s\n\n", output.Printable(title))
 	answers := []overview.Answer{o.Fullness, o.Health}
 	for _, name := range slices.Sorted(maps.Keys(o.UnusualSubjects)) {
 		answers = append(answers, overview.Answer{
@@ -114,8 +115,9 @@ func (s *topScreen) writeAnswers(out io.Writer, width int) {
 	}
 	for _, a := range answers {
 		mark := map[bool]string{true: "! ", false: "  "}[a.Alarm]
-		text := strings.TrimSpace(printable(strings.Join([]string{a.Headline, a.Detail, a.Advice, a.Command}, " ")))
-		fmt.Fprintln(out, mark+strings.Join(wrapText(text, max(width, 40)-2), "\n  "))
+		text := strings.Join([]string{a.Headline, a.Detail, a.Advice, a.Command}, " ")
+		text = strings.TrimSpace(output.Printable(text))
+		fmt.Fprintln(out, mark+strings.Join(output.WrapText(text, max(width, 40)-2), "\n  "))
 	}
 }
 
@@ -181,14 +183,14 @@ func (s *topScreen) writeKeys(t io.Writer) {
 			since = k.Since.Format(time.TimeOnly)
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n",
-			printable(k.Key), printable(k.Limit), used, denied, since, cmp.Or(k.Denial, "-"))
+			output.Printable(k.Key), output.Printable(k.Limit), used, denied, since, cmp.Or(k.Denial, "-"))
 	}
 }
 
 func (s *topScreen) writeFailing(t io.Writer) {
 	fmt.Fprintln(t, "KEY\tPOLICY\tERRORS\tFALLBACKS\tFAILED CALLS")
 	for _, k := range s.overview.FailingKeys {
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", printable(k.Key), dash(printable(k.Policy)),
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\n", output.Printable(k.Key), output.Dash(output.Printable(k.Policy)),
 			english.Number(k.Errors), english.Number(k.Fallbacks), english.Number(k.FailedCalls))
 	}
 }
@@ -197,7 +199,8 @@ func (s *topScreen) writeForwarded(t io.Writer) {
 	fmt.Fprintln(t, "HOT KEY\tPOLICY\tOWNER\tFORWARDED IN 5 MIN")
 	for _, k := range s.overview.ForwardedKeys {
 		fmt.Fprintf(t, "%s\t%s\t%s\tabout %s\n",
-			printable(k.Key), dash(printable(k.Policy)), dash(printable(k.Owner)), english.Number(k.Forwarded))
+			output.Printable(k.Key), output.Dash(output.Printable(k.Policy)), output.Dash(output.Printable(k.Owner)),
+			english.Number(k.Forwarded))
 	}
 }
 
@@ -208,8 +211,8 @@ func (s *topScreen) writeNodes(t io.Writer) {
 		if n.IsAway() {
 			n.State = "! " + n.State
 		}
-		fmt.Fprintf(t, "%s\t%s%s\t%s\t%d\t%s\n", printable(n.Name), zone(n.Zone), n.State,
-			printable(cmp.Or(policiesLabel(n.Policies), "no answer")), n.Partitions, perSecond(n.Checks))
+		fmt.Fprintf(t, "%s\t%s%s\t%s\t%d\t%s\n", output.Printable(n.Name), zone(n.Zone), n.State,
+			output.Printable(cmp.Or(policiesLabel(n.Policies), "no answer")), n.Partitions, perSecond(n.Checks))
 	}
 }
 

@@ -1,4 +1,4 @@
-package main
+package monitorcmd
 
 import (
 	"encoding/json"
@@ -15,11 +15,14 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/node"
 )
 
-func whyCommand() *cobra.Command {
+// Why returns the command "drossel why".
+func Why() *cobra.Command {
 	var addr, tenant string
 	var asJSON, byKey bool
 	cmd := &cobra.Command{
@@ -44,9 +47,9 @@ Exit codes: 0 found, 1 unknown denial, 2 no node answered.`,
 			var r node.Reason
 			var err error
 			if byKey {
-				r, err = client{addr}.findReason(cmd.Context(), args[0], false)
+				r, err = findReason(cmd.Context(), remote.Client{Addr: addr}, args[0], false)
 			} else {
-				err = client{addr}.ask(cmd.Context(), http.MethodGet, "/v1/why?"+query.Encode(), nil, &r)
+				err = remote.Client{Addr: addr}.Ask(cmd.Context(), http.MethodGet, "/v1/why?"+query.Encode(), nil, &r)
 			}
 			if _, unreachable := errors.AsType[*cli.ExitError](err); err != nil && !byKey && !unreachable {
 				// Some keys, such as "customer", are also well-formed IDs.
@@ -58,10 +61,10 @@ Exit codes: 0 found, 1 unknown denial, 2 no node answered.`,
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(r)
 			}
-			return printReason(tableOut(cmd), &r)
+			return printReason(output.TableWriter(cmd), &r)
 		},
 	}
-	addFlags(cmd, &addr, &asJSON)
+	remote.AddQueryFlags(cmd, &addr, &asJSON)
 	cmd.Flags().StringVar(&tenant, "tenant", "", "show only what the tenant with this `NAME` may see")
 	cmd.Flags().BoolVar(&byKey, "latest", false,
 		"treat the argument as a key or tenant, and explain its latest denial")
@@ -70,15 +73,15 @@ Exit codes: 0 found, 1 unknown denial, 2 no node answered.`,
 }
 
 func printReason(out io.Writer, r *node.Reason) error {
-	fmt.Fprintln(out, printable(r.Summary()))
+	fmt.Fprintln(out, output.Printable(r.Summary()))
 	if !r.Degraded && !r.Shadow && r.DecidedBy != policy.Breaker.String() {
 		fmt.Fprintln(out, "The policies denied it; no failure was involved.")
 	}
 	fmt.Fprintln(out)
-	t := newTable(out)
+	t := output.NewTable(out)
 	row := func(name string, parts ...string) {
 		if parts = slices.DeleteFunc(parts, func(part string) bool { return part == "" }); len(parts) > 0 {
-			fmt.Fprintf(t, "%s\t%s\n", name, printable(strings.Join(parts, ", ")))
+			fmt.Fprintf(t, "%s\t%s\n", name, output.Printable(strings.Join(parts, ", ")))
 		}
 	}
 	verdict := "denied"
@@ -91,13 +94,13 @@ func printReason(out io.Writer, r *node.Reason) error {
 	if l := r.Level; l != nil && r.DecidedBy != policy.Timeout.String() {
 		wait := "waiting would not help"
 		if !r.Never {
-			wait = "retry after " + formatWait(durationOf(l.RetryAfterSeconds))
+			wait = "retry after " + output.FormatWait(output.DurationOf(l.RetryAfterSeconds))
 		}
 		row("remaining", fmt.Sprintf("%s of %s %s left", english.Number(l.Remaining), english.Number(l.Limit), l.Unit),
 			l.Cost.String()+" requested", wait)
 	}
 	if r.WaitedSeconds > 0 {
-		row("waited", formatSeconds(r.WaitedSeconds))
+		row("waited", output.FormatSeconds(r.WaitedSeconds))
 	}
 	if r.AskedAt != "" {
 		row("decided", "by "+r.DecidedBy+" at "+r.Node, "asked at "+r.AskedAt)
@@ -132,13 +135,13 @@ func raiseCommand(r *node.Reason) string {
 }
 
 func printUsedUp(out io.Writer, u *node.UsedUp) error {
-	t := newTable(out)
+	t := output.NewTable(out)
 	fmt.Fprintf(out, "\nwho used it up, of %s consumed after it was half used, from %s to %s UTC\n",
 		u.Taken, u.From.Format(time.DateTime), u.Until.Format(time.DateTime))
 	for i, takers := range [][]node.Taker{u.Routes, u.Models, u.Callers} {
 		for _, by := range takers {
 			fmt.Fprintf(t, "  %s\t%s\t%s\t%d %%\n",
-				[...]string{"route", "model", "caller"}[i], printable(by.Name), by.Taken, by.Percent)
+				[...]string{"route", "model", "caller"}[i], output.Printable(by.Name), by.Taken, by.Percent)
 		}
 	}
 	return t.Flush()

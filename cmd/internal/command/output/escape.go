@@ -1,24 +1,20 @@
-package main
+package output
 
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"unicode"
 	"unicode/utf16"
-
-	"github.com/spf13/cobra"
-	"golang.org/x/term"
 )
 
-// An escapeWriter escapes control characters. Clients choose keys and nodes quote them, so the
+// An EscapeWriter escapes control characters. Clients choose keys and nodes quote them, so the
 // output may contain any character, including terminal escape sequences. It uses JSON's syntax,
 // such as \u001b, so JSON output stays valid.
-type escapeWriter struct{ io.Writer }
+type EscapeWriter struct{ io.Writer }
 
 // Write implements io.Writer.
-func (v escapeWriter) Write(b []byte) (int, error) {
+func (v EscapeWriter) Write(b []byte) (int, error) {
 	if _, err := io.WriteString(v.Writer, escaped(string(b))); err != nil {
 		return 0, err
 	}
@@ -43,14 +39,4 @@ func escaped(text string) string {
 		}
 	}
 	return b.String()
-}
-
-// escapeOutput makes cmd escape control characters on stderr, and on stdout if that is a terminal.
-// Output to a file or a pipe is unchanged.
-func escapeOutput(cmd *cobra.Command) *cobra.Command {
-	cmd.SetErr(escapeWriter{os.Stderr})
-	if term.IsTerminal(int(os.Stdout.Fd())) {
-		cmd.SetOut(escapeWriter{os.Stdout})
-	}
-	return cmd
 }

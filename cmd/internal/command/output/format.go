@@ -1,10 +1,12 @@
-package main
+package output
 
 import (
 	"fmt"
 	"math"
 	"strconv"
+	"strings"
 	"time"
+	"unicode"
 )
 
 // durationUnits are the units of formatted durations. Above 10 s, two adjacent units are used.
@@ -16,17 +18,17 @@ var durationUnits = []struct {
 // maxFormatted leaves room to round up. Longer durations are treated as saturated.
 const maxFormatted = math.MaxInt64 - 48*time.Hour
 
-// durationOf converts seconds to a Duration, and saturates instead of overflowing.
-func durationOf(seconds float64) time.Duration {
+// DurationOf converts seconds to a Duration, and saturates instead of overflowing.
+func DurationOf(seconds float64) time.Duration {
 	if seconds > maxFormatted.Seconds() {
 		return math.MaxInt64
 	}
 	return time.Duration(seconds * float64(time.Second))
 }
 
-// formatWait formats a wait, such as "7 d 15 h" or "2.5 s". It rounds up, so that waiting that
+// FormatWait formats a wait, such as "7 d 15 h" or "2.5 s". It rounds up, so that waiting that
 // long suffices.
-func formatWait(d time.Duration) string {
+func FormatWait(d time.Duration) string {
 	switch {
 	case d <= 0:
 		return "0 s"
@@ -54,10 +56,10 @@ func formatWait(d time.Duration) string {
 
 func roundUp(d, to time.Duration) time.Duration { return (d + to - 1) / to * to }
 
-// formatSeconds formats a latency or an age. It rounds to the nearest unit, and shows tenths of a
+// FormatSeconds formats a latency or an age. It rounds to the nearest unit, and shows tenths of a
 // millisecond below 10 ms.
-func formatSeconds(seconds float64) string {
-	d := durationOf(seconds)
+func FormatSeconds(seconds float64) string {
+	d := DurationOf(seconds)
 	switch {
 	case d <= 0:
 		return "0 s"
@@ -65,21 +67,21 @@ func formatSeconds(seconds float64) string {
 		ms := float64(d.Round(time.Millisecond/10)) / float64(time.Millisecond)
 		return strconv.FormatFloat(max(0.1, ms), 'f', -1, 64) + " ms"
 	case d < time.Second:
-		return formatWait(d.Round(time.Millisecond))
+		return FormatWait(d.Round(time.Millisecond))
 	case d < 10*time.Second:
-		return formatWait(d.Round(time.Second / 10))
+		return FormatWait(d.Round(time.Second / 10))
 	}
 	for i, u := range durationUnits[:len(durationUnits)-1] {
 		if d >= u.length {
-			return formatWait(d.Round(durationUnits[i+1].length))
+			return FormatWait(d.Round(durationUnits[i+1].length))
 		}
 	}
-	return formatWait(d.Round(time.Second))
+	return FormatWait(d.Round(time.Second))
 }
 
-// shortCount formats a count for a table. From 100,000 on it uses three digits and a suffix, as in
+// ShortCount formats a count for a table. From 100,000 on it uses three digits and a suffix, as in
 // 1.25M.
-func shortCount(n int64) string {
+func ShortCount(n int64) string {
 	if -100_000 < n && n < 100_000 {
 		return strconv.FormatInt(n, 10)
 	}
@@ -90,4 +92,49 @@ func shortCount(n int64) string {
 		}
 	}
 	return strconv.FormatInt(n, 10) // unreachable: no int64 is that large
+}
+
+// ReformatDuration converts a duration from the HTTP API to the format of FormatWait.
+func ReformatDuration(text string) string {
+	d, err := time.ParseDuration(text)
+	if err != nil {
+		return text
+	}
+	return FormatWait(d)
+}
+
+// ExpiryText formats an expiry in RFC 3339 for people. It returns any other text as it is.
+func ExpiryText(expiresAt string) string {
+	at, err := time.Parse(time.RFC3339, expiresAt)
+	if err != nil {
+		return Printable(expiresAt)
+	}
+	return at.UTC().Format(time.DateTime) + " UTC"
+}
+
+// UntilText returns the end of the message about a change, which names its expiry if it has one.
+func UntilText(expiresAt string) string {
+	if expiresAt == "" {
+		return ""
+	}
+	return ", until " + ExpiryText(expiresAt)
+}
+
+// Printable replaces unprintable characters with '?', so that text from clients cannot control the
+// terminal.
+func Printable(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsPrint(r) {
+			return r
+		}
+		return '?'
+	}, text)
+}
+
+// Dash returns text, or "-" if it is empty.
+func Dash(text string) string {
+	if text == "" {
+		return "-"
+	}
+	return text
 }

@@ -1,4 +1,4 @@
-package main
+package output
 
 import (
 	"fmt"
@@ -8,9 +8,9 @@ import (
 	"golang.org/x/term"
 )
 
-// A progress reports how far a command has got. On a terminal it rewrites one line; otherwise it
+// A Progress reports how far a command has got. On a terminal it rewrites one line; otherwise it
 // prints a new line every few seconds.
-type progress struct {
+type Progress struct {
 	out      *os.File
 	terminal bool
 	every    time.Duration
@@ -18,16 +18,17 @@ type progress struct {
 	shown    bool
 }
 
-func newProgress(out *os.File) *progress {
-	p := &progress{out: out, terminal: term.IsTerminal(int(out.Fd())), every: 2 * time.Second, last: time.Now()}
+// NewProgress returns a Progress that prints to out.
+func NewProgress(out *os.File) *Progress {
+	p := &Progress{out: out, terminal: term.IsTerminal(int(out.Fd())), every: 2 * time.Second, last: time.Now()}
 	if p.terminal {
 		p.every = 100 * time.Millisecond
 	}
 	return p
 }
 
-// show prints a progress line, unless the previous one is too recent.
-func (p *progress) show(format string, args ...any) {
+// Show prints a progress line, unless the previous one is too recent.
+func (p *Progress) Show(format string, args ...any) {
 	now := time.Now()
 	if now.Sub(p.last) < p.every {
 		return
@@ -40,8 +41,8 @@ func (p *progress) show(format string, args ...any) {
 	fmt.Fprintf(p.out, format+"\n", args...)
 }
 
-// end clears the progress line on a terminal.
-func (p *progress) end() {
+// End clears the progress line on a terminal.
+func (p *Progress) End() {
 	if p.terminal && p.shown {
 		fmt.Fprint(p.out, "\r\x1b[K")
 	}

@@ -1,4 +1,4 @@
-package main
+package output
 
 import (
 	"bytes"
@@ -12,59 +12,63 @@ import (
 )
 
 const (
-	// tableWidth is the maximum width of a table without --wide, in terminal columns.
-	tableWidth = 100
+	// TableWidth is the maximum width of a table without --wide, in terminal columns.
+	TableWidth = 100
 	// gap is the space between two columns of a table. lastWidth is the width that is reserved for
 	// the last column, whose text wraps.
 	gap, lastWidth = 2, 24
 )
 
-// wideOut marks an output on which tables may have any width.
-type wideOut struct{ io.Writer }
+// WideWriter marks an output on which tables may have any width.
+type WideWriter struct{ io.Writer }
 
-// addWide adds the flag that tableOut reads.
-func addWide(cmd *cobra.Command) {
+// AddWideFlag adds the flag that TableWriter reads.
+func AddWideFlag(cmd *cobra.Command) {
 	cmd.Flags().Bool("wide", false, "show all columns, and do not shorten values")
 }
 
-// tableOut returns the output to which a command writes its tables.
-func tableOut(cmd *cobra.Command) io.Writer {
+// TableWriter returns the output to which a command writes its tables.
+func TableWriter(cmd *cobra.Command) io.Writer {
 	if wide, _ := cmd.Flags().GetBool("wide"); wide {
-		return wideOut{cmd.OutOrStdout()}
+		return WideWriter{cmd.OutOrStdout()}
 	}
 	return cmd.OutOrStdout()
 }
 
-// isWide reports whether tables may have any width.
-func isWide(out io.Writer) bool { _, wide := out.(wideOut); return wide }
+// IsWide reports whether tables may have any width.
+func IsWide(out io.Writer) bool { _, wide := out.(WideWriter); return wide }
 
-// A table is written to like a text/tabwriter.Writer: a tab ends a cell, and a newline ends a row.
+// A Table is written to like a text/tabwriter.Writer: a tab ends a cell, and a newline ends a row.
 // To fit the width of a terminal, it elides the middle of long cells, and wraps the last cell of a
 // row.
-type table struct {
-	out   io.Writer
-	text  bytes.Buffer
-	width int
+type Table struct {
+	// Width is the maximum width, in terminal columns.
+	Width int
+
+	out  io.Writer
+	text bytes.Buffer
 }
 
-func newTable(out io.Writer) *table { return &table{out: out, width: tableWidth} }
+// NewTable returns a Table that prints to out.
+func NewTable(out io.Writer) *Table { return &Table{out: out, Width: TableWidth} }
 
-func (t *table) Write(b []byte) (int, error) { return t.text.Write(b) }
+// Write adds cells and rows. It never fails.
+func (t *Table) Write(b []byte) (int, error) { return t.text.Write(b) }
 
 // Flush prints the table. The error is that of the output.
-func (t *table) Flush() error {
+func (t *Table) Flush() error {
 	var rows [][]string
 	for line := range strings.Lines(t.text.String()) {
 		cells := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
 		for i := range cells {
-			cells[i] = printable(cells[i])
+			cells[i] = Printable(cells[i])
 		}
 		rows = append(rows, cells)
 	}
 	t.text.Reset()
 	widths, last := columnWidths(rows)
-	room := t.width - min(last, lastWidth)
-	if isWide(t.out) {
+	room := t.Width - min(last, lastWidth)
+	if IsWide(t.out) {
 		room = 1 << 30
 	}
 	shrink(widths, room)
@@ -73,10 +77,10 @@ func (t *table) Flush() error {
 		row, at := "", 0
 		for i, cell := range cells[:len(cells)-1] {
 			cell = elide(cell, widths[i])
-			row += cell + strings.Repeat(" ", widths[i]-displayWidth(cell)+gap)
+			row += cell + strings.Repeat(" ", widths[i]-DisplayWidth(cell)+gap)
 			at += widths[i] + gap
 		}
-		row += strings.Join(wrapText(cells[len(cells)-1], room+min(last, lastWidth)-at), "\n"+strings.Repeat(" ", at))
+		row += strings.Join(WrapText(cells[len(cells)-1], room+min(last, lastWidth)-at), "\n"+strings.Repeat(" ", at))
 		b.WriteString(strings.TrimRight(row, " ") + "\n")
 	}
 	_, err := io.WriteString(t.out, b.String())
@@ -91,9 +95,9 @@ func columnWidths(rows [][]string) (widths []int, last int) {
 			if i == len(widths) {
 				widths = append(widths, 0)
 			}
-			widths[i] = max(widths[i], displayWidth(cell))
+			widths[i] = max(widths[i], DisplayWidth(cell))
 		}
-		last = max(last, displayWidth(cells[len(cells)-1]))
+		last = max(last, DisplayWidth(cells[len(cells)-1]))
 	}
 	return widths, last
 }
@@ -115,8 +119,8 @@ func shrink(widths []int, room int) {
 	}
 }
 
-// displayWidth returns how many terminal columns text occupies.
-func displayWidth(text string) (n int) {
+// DisplayWidth returns how many terminal columns text occupies.
+func DisplayWidth(text string) (n int) {
 	for _, r := range text {
 		n += columnsOf(r)
 	}
@@ -135,7 +139,7 @@ func columnsOf(r rune) int {
 
 // elide replaces the middle of text with an ellipsis if it is wider than limit.
 func elide(text string, limit int) string {
-	if displayWidth(text) <= limit {
+	if DisplayWidth(text) <= limit {
 		return text
 	}
 	all := []rune(text)
@@ -154,15 +158,15 @@ func elide(text string, limit int) string {
 	return string(all[:from]) + "…" + string(all[to:])
 }
 
-// wrapText splits text into lines no wider than limit. Longer words are elided.
-func wrapText(text string, limit int) (lines []string) {
-	if displayWidth(text) <= limit {
+// WrapText splits text into lines no wider than limit. Longer words are elided.
+func WrapText(text string, limit int) (lines []string) {
+	if DisplayWidth(text) <= limit {
 		return []string{text}
 	}
 	line := ""
 	for _, word := range strings.Fields(text) {
 		word = elide(word, limit)
-		if line != "" && displayWidth(line)+1+displayWidth(word) > limit {
+		if line != "" && DisplayWidth(line)+1+DisplayWidth(word) > limit {
 			lines, line = append(lines, line), ""
 		}
 		if line != "" {
@@ -173,17 +177,23 @@ func wrapText(text string, limit int) (lines []string) {
 	return append(lines, line)
 }
 
-// printWrapped prints text that accompanies a table, wrapped to the same width.
-func printWrapped(out io.Writer, format string, args ...any) {
+// PrintWrapped prints text that accompanies a table, wrapped to the same width.
+func PrintWrapped(out io.Writer, format string, args ...any) {
 	for line := range strings.Lines(fmt.Sprintf(format, args...)) {
 		text, ended := strings.CutSuffix(line, "\n")
-		text = printable(text)
-		if !isWide(out) {
-			text = strings.Join(wrapText(text, tableWidth), "\n")
+		text = Printable(text)
+		if !IsWide(out) {
+			text = strings.Join(WrapText(text, TableWidth), "\n")
 		}
 		if ended {
 			text += "\n"
 		}
 		_, _ = io.WriteString(out, text)
 	}
+}
+
+// AddIgnoredWideFlag accepts --wide for a command that had it without any effect in earlier releases.
+func AddIgnoredWideFlag(cmd *cobra.Command) {
+	AddWideFlag(cmd)
+	cmd.Flags().Lookup("wide").Hidden = true
 }

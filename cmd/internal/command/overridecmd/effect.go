@@ -1,4 +1,4 @@
-package main
+package overridecmd
 
 import (
 	"cmp"
@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 )
 
 // keyLimits are the enforced limits of one key. nil means that they are unknown.
@@ -18,13 +20,13 @@ type keyLimits []policy.ExplainedLimit
 
 // limitsOfKey asks for the limits of a key, with its customer's tier and its override. args are the policy
 // and the parts of the key. Errors are left to the request that changes the override.
-func (c client) limitsOfKey(ctx context.Context, args []string) keyLimits {
+func limitsOfKey(ctx context.Context, c remote.Client, args []string) keyLimits {
 	in := map[string]any{"policy": args[0]}
 	if len(args) > 1 {
 		in["parts"] = args[1:]
 	}
 	var x policy.Explained
-	if c.ask(ctx, http.MethodPost, "/v1/policies/explain", in, &x) != nil {
+	if c.Ask(ctx, http.MethodPost, "/v1/policies/explain", in, &x) != nil {
 		return nil
 	}
 	for _, p := range x.Policies {
@@ -87,7 +89,7 @@ func (limits keyLimits) String() string {
 	for i, l := range limits {
 		texts[i] = l.Name + ": " + l.Limit
 	}
-	return printable(strings.Join(texts, "; "))
+	return output.Printable(strings.Join(texts, "; "))
 }
 
 // printEffect prints what an override has changed. p is its policy, or nil if that is unknown.

@@ -1,14 +1,15 @@
-package main
+package overridecmd
 
 import (
 	"strings"
 	"testing"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
 )
 
 func TestSettingsApplyOrWarn(t *testing.T) {
-	run := liveNode(t, `version: 1
+	run := drossel.LiveNode(t, `version: 1
 api_keys: {required: true}
 customers: {}
 attributes: {ip: {ipv6: 64}}
@@ -20,7 +21,8 @@ policies:
 	quiet := func(line string, parts ...string) {
 		t.Helper()
 		s := run(line, cli.ExitYes, parts...)
-		if strings.Count(s.errors, "warning") > strings.Count(s.errors, "memory") || strings.Contains(s.out, "before:") {
+		if strings.Count(s.Stderr, "warning") > strings.Count(s.Stderr, "memory") ||
+			strings.Contains(s.Stdout, "before:") {
 			t.Errorf("%s: %+v", line, s)
 		}
 	}
@@ -42,7 +44,7 @@ policies:
 }
 
 func TestUnnamedOverrideOfNarrowLimit(t *testing.T) {
-	run := liveNode(t, `version: 1
+	run := drossel.LiveNode(t, `version: 1
 prices: {default: {input_tokens: 2, output_tokens: 8}}
 policies:
   chat: {key: [tenant], limits: {requests: 1000/day, price: {quota: 10/month}}}
@@ -58,7 +60,7 @@ policies:
 }
 
 func TestUnnamedOverrideOfAnotherUnit(t *testing.T) {
-	run := liveNode(t, `version: 1
+	run := drossel.LiveNode(t, `version: 1
 prices: {default: {input_tokens: 2}}
 policies:
   cap: {key: [tenant], limits: [{rate: 1000/d}, {name: budget, unit: price, quota: 50/month}]}
@@ -75,8 +77,10 @@ policies:
 	run("override set map a --quota 5000/day", cli.ExitNo)
 	run("override set map a --rate 7/min", cli.ExitYes, "after:  requests: 7/min")
 
-	folder(t, map[string]string{"day.csv": "key,quota\nc,50000/day\n", "month.csv": "key,quota\nc,200 per month\n"})
-	limits := func(name string) string { return run("policy explain --key c --policy "+name, cli.ExitYes).out }
+	commandtest.Chdir(t, map[string]string{
+		"day.csv": "key,quota\nc,50000/day\n", "month.csv": "key,quota\nc,200 per month\n",
+	})
+	limits := func(name string) string { return run("policy explain --key c --policy "+name, cli.ExitYes).Stdout }
 	for _, c := range []struct {
 		policy, file string
 		code         int

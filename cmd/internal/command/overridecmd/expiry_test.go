@@ -1,4 +1,4 @@
-package main
+package overridecmd
 
 import (
 	"io"
@@ -6,23 +6,16 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
 )
 
 const tieredPolicies = `{version: 1, policies: {api: {key: [user], limits: [{rate: 1/h}],
   tiers: {gold: {limits: [{rate: 100/h}]}}}}}`
 
-func writeFile(t *testing.T, name, text string) {
-	t.Helper()
-	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestTemporaryOverrideCommands(t *testing.T) {
-	run := liveNode(t, tieredPolicies)
+	run := drossel.LiveNode(t, tieredPolicies)
 	run("override set api ann --tier gold", 0)
 	run("override set api ann --unlimited --until 2200-01-31T19:00+01:00", 0, ", until 2200-01-31 18:00:00 UTC")
 	run("override get api ann", 0, `{"expires_at":"2200-01-31T18:00:00Z","unlimited":true,"then":{"tier":"gold"}}`)
@@ -48,37 +41,18 @@ func TestTemporaryOverrideCommands(t *testing.T) {
 	}
 	run("override get api bob", 1)
 
-	writeFile(t, "o.csv", "key;tier;Expires\na;gold;2200-02-01\nb;gold;\nc;gold;never\nd;gold;2001-01-01\ne;gold;1.2.2200\n")
+	commandtest.WriteFile(t, "o.csv", "key;tier;Expires\na;gold;2200-02-01\nb;gold;\nc;gold;never\nd;gold;2001-01-01\ne;gold;1.2.2200\n")
 	run("override import o.csv --policy api --until 2200-03-01", 1, "3 set, 2 refused", "o.csv:5: ", "in the past", "o.csv:6: expires_at")
 	run("override import o.csv --policy api --until 2200-03-01 --dry-run", 1, "0 new, 0 changed, 3 unchanged")
 	run("override get api a", 0, "2200-02-01")
 	run("override get api b", 0, "2200-03-01")
 	run("override get api c", 0, `{"tier":"gold"}`)
-	writeFile(t, "o.csv", "key,tier,trial_expiry\nf,gold,2200-02-01\n")
+	commandtest.WriteFile(t, "o.csv", "key,tier,trial_expiry\nf,gold,2200-02-01\n")
 	run("override import o.csv --policy api", 1, `did you mean "expires_at"`)
 }
 
-func TestTemporaryKeyAndBreakerCommands(t *testing.T) {
-	run := liveNode(t, strings.Replace(tieredPolicies, "policies", "api_keys: {}, policies", 1))
-	hash := policy.HashKey("key").String()
-	run("api-key new --user bob --for 30d", 0, ", until 2")
-	run("api-key set "+hash+" --user ann", 0)
-	run("api-key set "+hash+" --user ann --until 2200-01-31", 0, "was permanent, and now stops working")
-	run("api-key list", 0, "EXPIRES", "2200-01-31 00:00:00 UTC")
-	run("api-key get --json "+hash, 0, `"expires_at":"2200-01-31T00:00:00Z"`)
-	run("api-key set "+hash+" --user ann", 0, "had an expiry, and is now permanent")
-
-	run("breaker open api --until 2200-01-31", 0, "until 2200-01-31 00:00:00 UTC (then closed)")
-	run("breaker list --json", 0, `"expires_at":"2200-01-31T00:00:00Z"`)
-	run("check api ann", 1)
-	run("audit --json", 0, `"open until 2200-01-31T00:00:00Z"`, `"until 2200-01-31T00:00:00Z"`)
-	run("breaker open api", 0)
-	run("breaker open api --for 1h", 0, "(then open)", "so it stays open afterwards")
-	run("breaker close api --for 1h", 0, "api: closed", "(then open)")
-}
-
 func TestExpiryOverHTTP(t *testing.T) {
-	run := liveNode(t, tieredPolicies)
+	run := drossel.LiveNode(t, tieredPolicies)
 	post := func(path, body string, want ...string) {
 		t.Helper()
 		resp, err := http.Post(os.Getenv("DROSSEL_ADDR")+path, "application/json", strings.NewReader(body))
@@ -101,15 +75,4 @@ func TestExpiryOverHTTP(t *testing.T) {
 	post("/v1/api-keys", `{"keys": [{"hash": "`+policy.HashKey("key").String()+`", "user": "ann", "expires_at": "soon"}]}`,
 		"invalid_argument", "cannot read")
 	run("check api a", 0)
-}
-
-func TestParseLifetime(t *testing.T) {
-	for text, want := range map[string]time.Duration{
-		"90m": 90 * time.Minute, "30d": 720 * time.Hour, "1d12h": 36 * time.Hour,
-		"": 0, "0s": 0, "-1h": 0, "24": 0, "1d-1h": 0, "d": 0, "999999d": 0, "60000d2000000h": 0,
-	} {
-		if got, err := parseLifetime(text); got != want || (err != nil) != (want == 0) {
-			t.Errorf("%q: %v, %v, want %v", text, got, err, want)
-		}
-	}
 }

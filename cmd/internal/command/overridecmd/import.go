@@ -1,4 +1,4 @@
-package main
+package overridecmd
 
 import (
 	"cmp"
@@ -14,11 +14,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/bulk"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 )
 
 func overrideImportCommand() *cobra.Command {
 	var im overrideImport
-	var expiry expiryFlags
+	var expiry remote.ExpiryFlags
 	var dryRun bool
 	cmd := &cobra.Command{
 		Use:   "import FILE.csv",
@@ -39,53 +41,56 @@ func overrideImportCommand() *cobra.Command {
 Each line sets one of tier, rate, quota, limits, unlimited and remove. It acts like
 drossel override set, so the key keeps its other limits unless you use --only.
 
-` + importHelp,
+` + bulk.Help,
 		Example: `  drossel override import customers.csv --policy api --dry-run
   drossel override import customers.csv --policy api`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if im.expiresAt, err = expiry.value(cmd); err != nil {
+			if im.expiresAt, err = expiry.Value(cmd); err != nil {
 				return err
 			}
-			im.namer = im.client.limitNamer(cmd)
-			return importFile(cmd, args[0], im.format(), dryRun)
+			im.namer = newLimitNamer(cmd, im.client)
+			return bulk.Import(cmd, args[0], im.format(), dryRun)
 		},
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&im.policy, "policy", "", "`NAME` of the policy for all lines")
 	flags.BoolVar(&im.only, "only", false, "also remove each key's limits that its line does not name")
 	flags.BoolVar(&dryRun, "dry-run", false, "only print what would change")
-	expiry.add(cmd, "the overrides end")
-	addChangeFlags(cmd, &im.client.addr)
+	expiry.Add(cmd, "the overrides end")
+	remote.AddChangeFlags(cmd, &im.client.Addr)
 	return cmd
 }
 
 // An overrideImport reads and sends the lines of drossel override import.
 type overrideImport struct {
-	client    client
+	client    remote.Client
 	namer     *limitNamer
 	policy    string // from --policy, or "" if the file has a policy column
 	only      bool
 	expiresAt string // the default for lines without an expiry
 }
 
-func (im *overrideImport) format() importFormat {
-	return importFormat{
-		columns: importColumns{
-			names: []string{
-				"policy", "key", "tier", "rate", "burst", "quota", "name", "limits", "unlimited", "remove", expiryColumn,
+func (im *overrideImport) format() bulk.Format {
+	return bulk.Format{
+		Columns: bulk.Columns{
+			Names: []string{
+				"policy", "key", "tier", "rate", "burst", "quota", "name", "limits", "unlimited", "remove",
+				bulk.ExpiryColumn,
 			},
-			aliases:  withExpiryAliases(map[string]string{}),
-			numbered: func(name string) bool { return keyPartOf(name) > 1 },
-			suspects: []suspectColumn{suspectExpiry, {regexp.MustCompile(`^limit$`), "rate"}},
+			Aliases:  bulk.WithExpiryAliases(map[string]string{}),
+			Numbered: func(name string) bool { return keyPartOf(name) > 1 },
+			Suspects: []bulk.SuspectColumn{
+				bulk.SuspectExpiry, {Pattern: regexp.MustCompile(`^limit$`), Column: "rate"},
+			},
 		},
-		checkHeader: im.checkHeader, parse: im.parse, send: im.send,
-		summary: func(c importCounts) (string, map[string]int) {
-			return fmt.Sprintf("%d set, %d refused\n", c.applied, c.refused),
-				map[string]int{"set": c.applied, "refused": c.refused}
+		CheckHeader: im.checkHeader, Parse: im.parse, Send: im.send,
+		Summary: func(c bulk.Counts) (string, map[string]int) {
+			return fmt.Sprintf("%d set, %d refused\n", c.Applied, c.Refused),
+				map[string]int{"set": c.Applied, "refused": c.Refused}
 		},
-		position: "%s:%d",
-		conflict: "line %d has the same key with different limits: remove one line, or put both in the column limits",
+		Position: "%s:%d",
+		Conflict: "line %d has the same key with different limits: remove one line, or put both in the column limits",
 	}
 }
 
@@ -132,13 +137,13 @@ type overrideItem struct {
 	Limits json.RawMessage `json:"limits"`
 }
 
-func (im *overrideImport) parse(values map[string]string) (l importLine, err error) {
+func (im *overrideImport) parse(values map[string]string) (l bulk.Line, err error) {
 	item := overrideItem{Policy: cmp.Or(im.policy, values["policy"]), Parts: []string{}}
 	for i := 1; ; i++ {
 		if _, ok := values[keyColumn(i)]; !ok {
 			break
 		}
-		part, err := l.nameValue(values, keyColumn(i))
+		part, err := l.NameValue(values, keyColumn(i))
 		if err != nil {
 			return l, err
 		}
@@ -147,14 +152,14 @@ func (im *overrideImport) parse(values map[string]string) (l importLine, err err
 		}
 		item.Parts = append(item.Parts, part)
 	}
-	if l.removes, err = flagValue(values, "remove"); err != nil {
+	if l.Removes, err = bulk.FlagValue(values, "remove"); err != nil {
 		return l, err
 	}
-	if item.Limits, err = im.override(item.Policy, values, l.removes); err != nil {
+	if item.Limits, err = im.override(item.Policy, values, l.Removes); err != nil {
 		return l, err
 	}
-	l.key = fmt.Sprintf("%q %q", item.Policy, item.Parts)
-	l.item, err = json.Marshal(item)
+	l.Key = fmt.Sprintf("%q %q", item.Policy, item.Parts)
+	l.Item, err = json.Marshal(item)
 	return l, err
 }
 
@@ -165,57 +170,57 @@ func (im *overrideImport) override(policyName string, values map[string]string, 
 		limits: values["limits"],
 	}
 	var err error
-	if k.unlimited, err = flagValue(values, "unlimited"); err != nil {
+	if k.unlimited, err = bulk.FlagValue(values, "unlimited"); err != nil {
 		return nil, err
 	}
 	if removes {
-		k.expiresAt, err = expiryValue(values, "")
+		k.expiresAt, err = bulk.ExpiryValue(values, "")
 		if k != (overrideSpec{}) {
 			err = errors.New("remove cannot be combined with other values")
 		}
 		return nil, err
 	}
-	if k.expiresAt, err = expiryValue(values, im.expiresAt); err != nil {
+	if k.expiresAt, err = bulk.ExpiryValue(values, im.expiresAt); err != nil {
 		return nil, err
 	}
 	k.keepOthers = !im.only
 	if k, err = k.withName(policyName, nil, im.namer); err != nil {
-		return nil, fatalError{err}
+		return nil, bulk.Fatal(err)
 	}
 	return k.encode()
 }
 
 // send sends a batch. Lines that an older node does not understand are rewritten if possible, and
 // sent again.
-func (im *overrideImport) send(ctx context.Context, batch []importLine, dryRun bool) ([]importResult, error) {
-	results, err := im.client.postLines(ctx, "/v1/limits", batch, dryRun)
-	var retries []importLine
+func (im *overrideImport) send(ctx context.Context, batch []bulk.Line, dryRun bool) ([]bulk.Result, error) {
+	results, err := bulk.PostLines(ctx, im.client, "/v1/limits", batch, dryRun)
+	var retries []bulk.Line
 	var indexes []int // of retries in batch
 	for i, r := range results {
 		if r.Error == nil {
 			continue
 		}
-		older, ok := errors.AsType[*olderNodeError](explainUnknownField(errors.New(r.Error.Message)))
+		older, ok := errors.AsType[*remote.OlderNodeError](remote.ExplainUnknownField(errors.New(r.Error.Message)))
 		if !ok {
 			continue
 		}
 		var item overrideItem
 		l := batch[i]
-		if err = json.Unmarshal(l.item, &item); err == nil {
-			item.Limits, err = im.client.withoutKeepOthers(ctx, item.Policy, item.Limits, older)
+		if err = json.Unmarshal(l.Item, &item); err == nil {
+			item.Limits, err = withoutKeepOthers(ctx, im.client, item.Policy, item.Limits, older)
 		}
 		if err == nil {
-			l.item, err = json.Marshal(item)
+			l.Item, err = json.Marshal(item)
 		}
 		if err != nil {
-			return nil, cli.Unknown(fmt.Errorf("line %d: %w", l.line, err))
+			return nil, cli.Unknown(fmt.Errorf("line %d: %w", l.Number, err))
 		}
 		retries, indexes = append(retries, l), append(indexes, i)
 	}
 	if len(retries) == 0 {
 		return results, err
 	}
-	retried, err := im.client.postLines(ctx, "/v1/limits", retries, dryRun)
+	retried, err := bulk.PostLines(ctx, im.client, "/v1/limits", retries, dryRun)
 	for i, r := range retried {
 		results[indexes[i]] = r
 	}

@@ -1,9 +1,7 @@
-package main
+package overridecmd
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -15,24 +13,8 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 )
-
-// policies returns the policies in effect at the node, or nil if it does not serve their text.
-func (c client) policies(ctx context.Context) (*policy.Set, error) {
-	p, err := fetchPolicies(ctx, c.addr, 0)
-	if errors.Is(err, errUnsupported) { // a program can serve overrides without the policies
-		return nil, nil
-	}
-	if err != nil || p.Text == "" {
-		return nil, err
-	}
-	set, err := policy.Parse(p.Name, []byte(p.Text))
-	if err != nil {
-		return nil, cli.Unknown(fmt.Errorf("cannot read the node's policies: use the same version as the node: %w", err))
-	}
-	return set, nil
-}
 
 // A limitNamer chooses the limit that a rate or quota without a name refers to.
 type limitNamer struct {
@@ -41,8 +23,8 @@ type limitNamer struct {
 	warned   map[string]bool
 }
 
-func (c client) limitNamer(cmd *cobra.Command) *limitNamer {
-	load := sync.OnceValues(func() (*policy.Set, error) { return c.policies(cmd.Context()) })
+func newLimitNamer(cmd *cobra.Command, c remote.Client) *limitNamer {
+	load := sync.OnceValues(func() (*policy.Set, error) { return c.Policies(cmd.Context()) })
 	return &limitNamer{load, cmd.ErrOrStderr(), map[string]bool{}}
 }
 

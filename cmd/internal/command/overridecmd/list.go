@@ -1,4 +1,4 @@
-package main
+package overridecmd
 
 import (
 	"bytes"
@@ -16,6 +16,8 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
 )
@@ -47,7 +49,7 @@ Exit codes: 0 listed, even if there are none, 1 invalid input, 2 no node answere
 	flags.IntVar(&l.most, "max-results", 0,
 		"stop after this `NUMBER` of keys, and print a cursor for --after (default: all)")
 	settings.Alias(flags, "max-results", "most")
-	addFlags(cmd, &l.addr, &l.asJSON)
+	remote.AddQueryFlags(cmd, &l.addr, &l.asJSON)
 	return cmd
 }
 
@@ -74,7 +76,7 @@ type listedKey struct {
 }
 
 func (l *lister) run(cmd *cobra.Command) error {
-	out := tableOut(cmd)
+	out := output.TableWriter(cmd)
 	listed := 0
 	unnamed := 0
 	for {
@@ -90,7 +92,7 @@ func (l *lister) run(cmd *cobra.Command) error {
 		}
 		var page listedPage
 		path := "/v1/limits?" + query.Encode()
-		if err := (client{l.addr}).ask(cmd.Context(), http.MethodGet, path, nil, &page); err != nil {
+		if err := (remote.Client{Addr: l.addr}).Ask(cmd.Context(), http.MethodGet, path, nil, &page); err != nil {
 			if strings.Contains(err.Error(), "this path wants POST") {
 				err = cli.Unknown(fmt.Errorf("the node at %s runs an older version that cannot list overrides: "+
 					"upgrade it", l.addr))
@@ -140,7 +142,7 @@ func (l *lister) print(out io.Writer, keys []json.RawMessage, first bool) error 
 		rows[i] = [3]string{k.Policy, k.text(), formatSchedule(k.Limits)}
 	}
 	slices.SortFunc(rows, func(a, b [3]string) int { return slices.Compare(a[:], b[:]) })
-	w := newTable(out)
+	w := output.NewTable(out)
 	if first && len(rows) > 0 {
 		fmt.Fprintln(w, "POLICY\tKEY\tLIMITS")
 	}
@@ -179,7 +181,7 @@ func formatSchedule(override json.RawMessage) string {
 		Then      json.RawMessage
 	}
 	_ = json.Unmarshal(override, &o) // an override in YAML has no expiry
-	text := formatOverride(override) + untilText(o.ExpiresAt)
+	text := formatOverride(override) + output.UntilText(o.ExpiresAt)
 	if o.Then != nil {
 		text += "; then " + formatSchedule(o.Then)
 	}

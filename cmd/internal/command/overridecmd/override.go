@@ -1,6 +1,7 @@
-package main
+package overridecmd
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,9 +11,15 @@ import (
 
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 )
 
-func overrideCommand() *cobra.Command {
+// Command returns the command "drossel override".
+func Command() *cobra.Command {
 	cmd := &cobra.Command{
 		Aliases: []string{"limits", "overrides"},
 		Use:     "override",
@@ -119,7 +126,7 @@ func overrideSetCommand() *cobra.Command {
 	var addr string
 	var k overrideSpec
 	var only bool
-	var expiry expiryFlags
+	var expiry remote.ExpiryFlags
 	cmd := &cobra.Command{
 		Use:   "set POLICY KEY...",
 		Short: "Give a key a tier, its own limits, or no limits",
@@ -148,10 +155,10 @@ Exit codes: 0 set, 1 invalid input, 2 no node answered.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			k.keepOthers = !only
 			var err error
-			if k.expiresAt, err = expiry.value(cmd); err != nil {
+			if k.expiresAt, err = expiry.Value(cmd); err != nil {
 				return err
 			}
-			return setOverride(cmd, client{addr}, args, k)
+			return setOverride(cmd, remote.Client{Addr: addr}, args, k)
 		},
 	}
 	flags := cmd.Flags()
@@ -164,21 +171,21 @@ Exit codes: 0 set, 1 invalid input, 2 no node answered.`,
 		"`LIST` of limits in policy syntax, such as '[{name: in, rate: 1M/min}]'")
 	flags.BoolVar(&k.unlimited, "unlimited", false, "exempt the key from all limits")
 	flags.BoolVar(&only, "only", false, "remove the key's other limits")
-	expiry.add(cmd, "the override ends")
-	addChangeFlags(cmd, &addr)
+	expiry.Add(cmd, "the override ends")
+	remote.AddChangeFlags(cmd, &addr)
 	return cmd
 }
 
 // setOverride sets the override of the key in args, and prints its limits before and after.
-func setOverride(cmd *cobra.Command, c client, args []string, k overrideSpec) error {
+func setOverride(cmd *cobra.Command, c remote.Client, args []string, k overrideSpec) error {
 	if _, err := k.encode(); err != nil {
 		return err
 	}
-	namer := c.limitNamer(cmd)
+	namer := newLimitNamer(cmd, c)
 	p, _ := namer.policy(args[0]) // withName reports the error, if it matters
 	var before, after keyLimits
 	if p != nil {
-		before = c.limitsOfKey(cmd.Context(), args)
+		before = limitsOfKey(cmd.Context(), c, args)
 	}
 	k, err := k.withName(args[0], before, namer)
 	if err != nil {
@@ -188,11 +195,11 @@ func setOverride(cmd *cobra.Command, c client, args []string, k overrideSpec) er
 	if err != nil {
 		return err
 	}
-	if err := changeOverride(cmd, c.addr, args, in, k.expiresAt); err != nil {
+	if err := changeOverride(cmd, c.Addr, args, in, k.expiresAt); err != nil {
 		return err
 	}
 	if before != nil {
-		after = c.limitsOfKey(cmd.Context(), args)
+		after = limitsOfKey(cmd.Context(), c, args)
 	}
 	printEffect(cmd.ErrOrStderr(), p, before, after)
 	return nil
@@ -216,43 +223,27 @@ func overrideRemoveCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&temporary, "temporary", false, "end the temporary overrides now, and keep the permanent one")
-	addChangeFlags(cmd, &addr)
+	remote.AddChangeFlags(cmd, &addr)
 	return cmd
 }
 
-// A writeResult is a node's response to a change of one override or API key.
-type writeResult struct {
-	Number    uint64                          `json:"number"`
-	Owner     string                          `json:"owner"`
-	Kept      bool                            `json:"kept"`
-	Copied    bool                            `json:"copied"`
-	Dropped   []string                        `json:"dropped,omitempty"`
-	Unchanged bool                            `json:"unchanged"`
-	Warning   string                          `json:"warning,omitempty"`
-	ExpiresAt string                          `json:"expires_at,omitempty"` // added by the command
-	Error     *struct{ Code, Message string } `json:"error,omitempty"`
-}
-
-const (
-	endTemporary = `{"expires_at":"now"}`
-	alreadySet   = "nothing changed: already set"
-	notDurable   = "drossel: warning: stored only in the memory of %s (no --data-dir, no replica): a restart loses it\n"
-)
+const endTemporary = `{"expires_at":"now"}`
 
 // changeOverride sets a key's override, or removes it if limits is nil. It does not print the key,
 // which may be a secret.
 func changeOverride(cmd *cobra.Command, addr string, args []string, limits json.RawMessage, expiresAt string) error {
-	out, c := writeResult{ExpiresAt: expiresAt}, client{addr}
+	out, c := remote.WriteResult{ExpiresAt: expiresAt}, remote.Client{Addr: addr}
 	method := http.MethodDelete
 	in := any(nil)
 	endsTemporary := string(limits) == endTemporary
 	if limits != nil {
 		method, in = http.MethodPut, limits
 	}
-	err := c.askWithin(cmd.Context(), slowAskTimeout, method, overridePath(args), in, &out)
+	err := c.AskWithin(cmd.Context(), remote.SlowTimeout, method, overridePath(args), in, &out)
 	if limits != nil && err != nil {
-		if limits, err = c.withoutKeepOthers(cmd.Context(), args[0], limits, explainUnknownField(err)); err == nil {
-			err = c.askWithin(cmd.Context(), slowAskTimeout, method, overridePath(args), limits, &out)
+		limits, err = withoutKeepOthers(cmd.Context(), c, args[0], limits, remote.ExplainUnknownField(err))
+		if err == nil {
+			err = c.AskWithin(cmd.Context(), remote.SlowTimeout, method, overridePath(args), limits, &out)
 		}
 	}
 	if err != nil {
@@ -261,39 +252,29 @@ func changeOverride(cmd *cobra.Command, addr string, args []string, limits json.
 	done := "set"
 	switch {
 	case method == http.MethodDelete && out.Unchanged:
-		return printResult(cmd, out, "nothing changed: the key has no stored override\n")
+		return output.PrintResult(cmd, out, "nothing changed: the key has no stored override\n")
 	case endsTemporary && out.Unchanged:
-		return printResult(cmd, out, "nothing changed: the key has no temporary override\n")
+		return output.PrintResult(cmd, out, "nothing changed: the key has no temporary override\n")
 	case method == http.MethodDelete, endsTemporary:
 		done = "removed"
 	case out.Unchanged:
-		done = alreadySet
+		done = remote.AlreadySet
 	}
-	if err := printResult(cmd, out, "%s at %s%s%s\n", done, out.Owner, out.durability(), untilText(expiresAt)); err != nil {
+	err = output.PrintResult(cmd, out, "%s at %s%s%s\n", done, out.Owner, out.Durability(), output.UntilText(expiresAt))
+	if err != nil {
 		return err
 	}
 	if out.Warning != "" {
-		fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning:", printable(out.Warning))
+		fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning:", output.Printable(out.Warning))
 	}
 	if len(out.Dropped) > 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "drossel: warning: the key is not limited by: %s\n",
-			printable(strings.Join(out.Dropped, ", ")))
+			output.Printable(strings.Join(out.Dropped, ", ")))
 	}
 	if !out.Kept && !out.Copied {
-		fmt.Fprintf(cmd.ErrOrStderr(), notDurable, out.Owner)
+		fmt.Fprintf(cmd.ErrOrStderr(), remote.NotDurable, out.Owner)
 	}
 	return nil
-}
-
-// durability describes where the change is stored, as the end of a sentence.
-func (k *writeResult) durability() (text string) {
-	if k.Kept {
-		text += ", on its disk"
-	}
-	if k.Copied {
-		text += ", with a replica on another node"
-	}
-	return text
 }
 
 func overrideGetCommand() *cobra.Command {
@@ -306,14 +287,46 @@ func overrideGetCommand() *cobra.Command {
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var out struct{ Limits json.RawMessage }
-			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, overridePath(args), nil, &out); err != nil {
+			client := remote.Client{Addr: addr}
+			if err := client.Ask(cmd.Context(), http.MethodGet, overridePath(args), nil, &out); err != nil {
 				return err
 			}
 			_, err := fmt.Fprintf(cmd.OutOrStdout(), "%s\n", out.Limits)
 			return err
 		},
 	}
-	addAddr(cmd, &addr)
-	addJSON(cmd) // the output is always JSON
+	remote.AddAddrFlags(cmd, &addr)
+	output.AddJSONFlag(cmd) // the output is always JSON
 	return cmd
+}
+
+// withoutKeepOthers rewrites an override for a node that has rejected keep_others with err. That is
+// possible only if the named policy has no other limits to keep. If it has some, or err is another
+// error, withoutKeepOthers returns err.
+func withoutKeepOthers(
+	ctx context.Context, c remote.Client, name string, limits json.RawMessage, err error,
+) (json.RawMessage, error) {
+	if e, ok := errors.AsType[*remote.OlderNodeError](err); !ok || e.Field != "keep_others" {
+		return nil, err
+	}
+	p, rewriteErr := c.PolicyFile(ctx)
+	if rewriteErr != nil {
+		return nil, rewriteErr
+	}
+	set, rewriteErr := policy.Parse(p.Name, []byte(p.Text))
+	if rewriteErr != nil {
+		return nil, cli.Unknown(fmt.Errorf("cannot read the node's policies: %w", rewriteErr))
+	}
+	pol, rewriteErr := set.Policy(name)
+	if rewriteErr != nil {
+		return nil, rewriteErr
+	}
+	settled, rewriteErr := pol.Settle("", string(limits))
+	switch {
+	case rewriteErr != nil:
+		return nil, rewriteErr
+	case policy.KeepsOthers(settled.Text):
+		return nil, err
+	}
+	return json.RawMessage(settled.Text), nil
 }

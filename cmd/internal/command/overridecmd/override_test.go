@@ -1,4 +1,4 @@
-package main
+package overridecmd
 
 import (
 	"encoding/binary"
@@ -14,6 +14,8 @@ import (
 	"unicode/utf16"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/web"
@@ -31,7 +33,7 @@ policies:
 `
 
 // customersNode is a node with these policies. It returns its address, and what runs a command about limits there.
-func customersNode(t *testing.T) (*node.Node, func(stdin string, args ...string) said) {
+func customersNode(t *testing.T) (*node.Node, func(stdin string, args ...string) commandtest.Result) {
 	t.Helper()
 	set, err := policy.Parse("limits.yaml", []byte(customersPolicies))
 	if err != nil {
@@ -49,9 +51,9 @@ func customersNode(t *testing.T) (*node.Node, func(stdin string, args ...string)
 		server.Close()
 		n.Close()
 	})
-	return n, func(stdin string, args ...string) said {
+	return n, func(stdin string, args ...string) commandtest.Result {
 		t.Helper()
-		return drossel(t, stdin, append(append([]string{"limits"}, args...), "--addr", server.URL)...)
+		return drossel.Run(t, stdin, append(append([]string{"limits"}, args...), "--addr", server.URL)...)
 	}
 }
 
@@ -85,7 +87,7 @@ func TestLimitsSetOne(t *testing.T) {
 	} {
 		args := strings.Fields(c.args)
 		s := limits("", args...)
-		if got := has(t, n, args[1], "bob"); s.code != c.code || got != c.want || !strings.Contains(s.errors, c.says) || (c.says != lost) == strings.Contains(s.errors, lost) {
+		if got := has(t, n, args[1], "bob"); s.Code != c.code || got != c.want || !strings.Contains(s.Stderr, c.says) || (c.says != lost) == strings.Contains(s.Stderr, lost) {
 			t.Errorf("%s: %+v, and bob has %s, want %s", c.args, s, got, c.want)
 		}
 	}
@@ -94,7 +96,7 @@ func TestLimitsSetOne(t *testing.T) {
 		{"rm api bob", "removed at "},
 		{"rm api bob", "nothing changed: the key has no stored override"},
 	} {
-		if s := limits("", strings.Fields(c.args)...); s.code != 0 || !strings.HasPrefix(s.out, c.says) {
+		if s := limits("", strings.Fields(c.args)...); s.Code != 0 || !strings.HasPrefix(s.Stdout, c.says) {
 			t.Errorf("%s: %+v, want %q", c.args, s, c.says)
 		}
 	}
@@ -129,11 +131,11 @@ func TestImportCustomerFile(t *testing.T) {
 				"customers.csv: line 6: keys with decomposed accents", "customers.csv:7: ", "this could mean 1000/s or 1/s",
 				"customers.csv: line 8: duplicate of an earlier line\n",
 			} {
-				if !strings.Contains(s.errors, want) {
-					t.Errorf("%s: %q is missing in\n%s", what, want, s.errors)
+				if !strings.Contains(s.Stderr, want) {
+					t.Errorf("%s: %q is missing in\n%s", what, want, s.Stderr)
 				}
 			}
-			if s.code != 1 || !strings.Contains(s.out, want) || dry && !strings.Contains(s.out, "2 new, 0 changed, 0 unchanged, 3 refused: a dry run changes nothing") {
+			if s.Code != 1 || !strings.Contains(s.Stdout, want) || dry && !strings.Contains(s.Stdout, "2 new, 0 changed, 0 unchanged, 3 refused: a dry run changes nothing") {
 				t.Errorf("%s: %+v, want %s", what, s, want)
 			}
 			for key, text := range map[string]string{"ann": `{"tier":"gold"}`, composed: `{"keep_others":true,"limits":[{"name":"minute","rate":"5/s"}]}`, "bob": "", "eve": "", decomposed: ""} {
@@ -149,7 +151,7 @@ func TestImportCustomerFile(t *testing.T) {
 		for _, want := range []string{
 			`-:2: changed: {"limits":[{"name":"minute","rate":"8/s"}],"tier":"gold"}, was {"tier":"gold"}`, "1 new, 1 changed, 1 unchanged, 0 refused",
 		} {
-			if s.code != 0 || !strings.Contains(s.out, want) {
+			if s.Code != 0 || !strings.Contains(s.Stdout, want) {
 				t.Errorf("%s: %+v, want %s", what, s, want)
 			}
 		}
@@ -166,33 +168,34 @@ func TestLimitsList(t *testing.T) {
 	for i := range 2500 {
 		fmt.Fprintf(&file, "user-%04d,gold\n", i)
 	}
-	if s := limits(file.String(), "import", "-", "--policy", "api"); s.code != 0 {
+	if s := limits(file.String(), "import", "-", "--policy", "api"); s.Code != 0 {
 		t.Fatal(s)
 	}
 	all := limits("", "list")
-	if lines := strings.Count(all.out, "\n"); all.code != 0 || lines != 2503 || strings.Contains(all.out, "s3cret") || strings.Contains(all.out, "\x1b") ||
-		!strings.Contains(all.out, `"zoe\x1b[2J"`) || !strings.Contains(all.out, "minute 5/s burst 2000000, others from the policy\n") || !strings.Contains(all.out, "...") {
-		t.Errorf("%d lines: %.900s", lines, all.out)
+	if lines := strings.Count(all.Stdout, "\n"); all.Code != 0 || lines != 2503 || strings.Contains(all.Stdout, "s3cret") || strings.Contains(all.Stdout, "\x1b") ||
+		!strings.Contains(all.Stdout, `"zoe\x1b[2J"`) || !strings.Contains(all.Stdout, "minute 5/s burst 2000000, others from the policy\n") || !strings.Contains(all.Stdout, "...") {
+		t.Errorf("%d lines: %.900s", lines, all.Stdout)
 	}
-	if s := limits("", "list", "--json", "--policy", "tokens"); s.code != 0 || !strings.HasPrefix(s.out, `{"policy":"tokens","parts":[null],"limits":{"keep_others":true,"limits":[{"rate":"5/s"}]},"number":`) {
+	if s := limits("", "list", "--json", "--policy", "tokens"); s.Code != 0 || !strings.HasPrefix(s.Stdout, `{"policy":"tokens","parts":[null],"limits":{"keep_others":true,"limits":[{"rate":"5/s"}]},"number":`) {
 		t.Error(s)
 	}
-	if s := limits("", "list", "--prefix", "user-000"); s.code != 0 || !strings.HasPrefix(s.out, "POLICY  KEY        LIMITS\napi     user-0000  tier gold\napi     user-0001  tier gold\n") {
+	if s := limits("", "list", "--prefix", "user-000"); s.Code != 0 || !strings.HasPrefix(s.Stdout, "POLICY  KEY        LIMITS\napi     user-0000  tier gold\napi     user-0001  tier gold\n") {
 		t.Error(s)
 	}
-	if s := limits("", "list", "--prefix", "nobody"); s.code != 0 || s.out != "" || !strings.Contains(s.errors, "no overrides found") {
+	if s := limits("", "list", "--prefix", "nobody"); s.Code != 0 || s.Stdout != "" ||
+		!strings.Contains(s.Stderr, "no overrides found") {
 		t.Error(s)
 	}
 	seen, after := 0, ""
 	for range 3 {
 		s := limits("", "list", "--policy", "api", "--most", "1200", "--json", "--after", after)
-		seen += strings.Count(s.out, "\n")
-		_, after, _ = strings.Cut(strings.TrimSpace(s.errors), "--after ")
+		seen += strings.Count(s.Stdout, "\n")
+		_, after, _ = strings.Cut(strings.TrimSpace(s.Stderr), "--after ")
 	}
 	if seen != 2500 || after != "" {
 		t.Errorf("%d keys in three parts, and then more after %q", seen, after)
 	}
-	if s := limits("", "list", "--after", "x"); s.code != 1 {
+	if s := limits("", "list", "--after", "x"); s.Code != 1 {
 		t.Error(s)
 	}
 }
@@ -239,9 +242,40 @@ func TestLimitsAtOlderNode(t *testing.T) {
 		{"key,tier\nbob,gold\n", "import - --policy api --dry-run", 2, "it does not support --dry-run"},
 	} {
 		set = nil
-		s := drossel(t, c.stdin, append(append([]string{"limits"}, strings.Fields(c.args)...), "--addr", server.URL)...)
-		if s.code != c.code || !strings.Contains(strings.Join(set, "")+s.errors, c.want) || (c.code == 0) != (len(set) == 1) {
+		s := drossel.Run(t, c.stdin, append(append([]string{"limits"}, strings.Fields(c.args)...), "--addr",
+			server.URL)...)
+		if s.Code != c.code || !strings.Contains(strings.Join(set, "")+s.Stderr, c.want) ||
+			(c.code == 0) != (len(set) == 1) {
 			t.Errorf("%s: %+v, and %q is set, want %s", c.args, s, set, c.want)
 		}
 	}
+}
+
+func TestOverrideKeepsOmittedFields(t *testing.T) {
+	run := drossel.LiveNode(t, `version: 1
+policies:
+  plan: {key: [user], limits: [{name: monthly, quota: 200/month, overage: 20%, zone: Asia/Tokyo}]}
+  login: {key: [user], limits: [{rate: 5/min, algorithm: sliding_window}, {rate: 1/s}]}
+`)
+	csv := "policy,key,quota,rate\nplan,bob,500/month,\nlogin,bob,,9/min\n"
+	if err := os.WriteFile("own.csv", []byte(csv), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	run("override import own.csv", cli.ExitYes)
+	run("override set plan ann --quota 500/month", cli.ExitYes)
+	run("override set login ann --rate 9/min", cli.ExitYes)
+	for _, key := range []string{"ann", "bob"} {
+		run("policy explain --policy plan --key "+key, cli.ExitYes, "quota 500/month, zone Asia/Tokyo, overage to 600")
+		run("policy explain --policy login --key "+key, cli.ExitYes, "sliding_window 9/min")
+	}
+
+	run(`override set plan ann --limits {"monthly":{"overage":"50%"}}`, cli.ExitYes)
+	run("override set plan ann --quota 1000/month --name monthly", cli.ExitYes)
+	run("policy explain --policy plan --key ann", cli.ExitYes, "overage to 1500")
+
+	// These replace the whole limit.
+	run("override set plan ann --quota 500/month --only", cli.ExitYes)
+	run("policy explain --policy plan --key ann", cli.ExitYes, "quota 500/month, takes")
+	run("override set login ann --rate 9/min --burst 20", cli.ExitYes)
+	run("policy explain --policy login --key ann", cli.ExitYes, "login: 9/min, burst 20")
 }

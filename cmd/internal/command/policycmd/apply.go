@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"context"
@@ -13,6 +13,8 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/policy/yamltext"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/node"
 )
 
@@ -74,7 +76,7 @@ won, 2 some nodes do not have it yet, or none answered.`,
 			return explainNewerSyntax(set.WordsAfter(1), args[0], err)
 		},
 	}
-	addChangeFlags(cmd, &addr)
+	remote.AddChangeFlags(cmd, &addr)
 	addForce(cmd, &force)
 	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "apply even if customers lose usage, overrides, balances or tiers")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "validate the file and show the difference, without applying it")
@@ -93,7 +95,7 @@ func previewApply(cmd *cobra.Command, addr string, file namedText) error {
 	if !d.Changed {
 		outcome = "the same policies are already in effect"
 	}
-	return printResult(cmd, d, "%sdry run, nothing was applied: %s\n", d.Diff, outcome)
+	return output.PrintResult(cmd, d, "%sdry run, nothing was applied: %s\n", d.Diff, outcome)
 }
 
 func addForce(cmd *cobra.Command, force *bool) {
@@ -134,7 +136,7 @@ The exit codes and --force are those of drossel policy apply.`,
 		},
 	}
 	cmd.Flags().Uint64Var(&to, "to", 0, "`REVISION` to restore (default: the previous one)")
-	addChangeFlags(cmd, &addr)
+	remote.AddChangeFlags(cmd, &addr)
 	addForce(cmd, &force)
 	return cmd
 }
@@ -154,20 +156,21 @@ The exit codes are those of drossel policy apply.`,
 			return changePolicies(cmd, addr, "/v1/policies/withdraw", struct{}{})
 		},
 	}
-	addChangeFlags(cmd, &addr)
+	remote.AddChangeFlags(cmd, &addr)
 	return cmd
 }
 
 // changePolicies sends a change of the policies to a node, and prints the result.
 func changePolicies(cmd *cobra.Command, addr, path string, in any) error {
 	var a node.Applied
-	if err := (client{addr}).ask(cmd.Context(), http.MethodPost, path, in, &a); err != nil {
-		return explainUnknownField(err)
+	client := remote.Client{Addr: addr}
+	if err := client.Ask(cmd.Context(), http.MethodPost, path, in, &a); err != nil {
+		return remote.ExplainUnknownField(err)
 	}
 	printLosses(cmd, a.Losses)
 	out := cmd.OutOrStdout()
-	if wantsJSON(cmd) {
-		if err := printJSON(out, a); err != nil {
+	if output.WantsJSON(cmd) {
+		if err := output.PrintJSON(out, a); err != nil {
 			return err
 		}
 		out = io.Discard
@@ -191,7 +194,7 @@ func changePolicies(cmd *cobra.Command, addr, path string, in any) error {
 	}
 	const maxRows = 64 // of a larger fleet, only the nodes that need attention are listed
 	missing, old, omitted := 0, 0, 0
-	rows := newTable(out)
+	rows := output.NewTable(out)
 	for _, o := range a.Nodes {
 		state := "up to date"
 		switch {
@@ -239,7 +242,7 @@ type historyResponse struct {
 }
 
 func history(ctx context.Context, addr string) (h historyResponse, err error) {
-	err = client{addr}.ask(ctx, http.MethodGet, "/v1/policies/history", nil, &h)
+	err = remote.Client{Addr: addr}.Ask(ctx, http.MethodGet, "/v1/policies/history", nil, &h)
 	return h, err
 }
 
@@ -255,10 +258,10 @@ func policyHistoryCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if len(h.Editions) == 0 || wantsJSON(cmd) {
-				return printResult(cmd, h, "no revisions found at %s: nothing has been applied\n", h.Node)
+			if len(h.Editions) == 0 || output.WantsJSON(cmd) {
+				return output.PrintResult(cmd, h, "no revisions found at %s: nothing has been applied\n", h.Node)
 			}
-			rows := newTable(tableOut(cmd))
+			rows := output.NewTable(output.TableWriter(cmd))
 			fmt.Fprintln(rows, "REVISION\tDIGEST\tAPPLIED\tNODE\tFILE")
 			for _, e := range h.Editions {
 				name := e.Name
@@ -274,6 +277,25 @@ func policyHistoryCommand() *cobra.Command {
 			return rows.Flush()
 		},
 	}
-	addFlags(cmd, &addr, new(bool))
+	remote.AddQueryFlags(cmd, &addr, new(bool))
 	return cmd
+}
+
+// explainNewerSyntax adds advice to err if the node has rejected a line of a policy file that uses one
+// of the given newer fields. Other errors are returned unchanged.
+func explainNewerSyntax(words []policy.Word, file string, err error) error {
+	if err == nil {
+		return nil
+	}
+	if strings.Contains(err.Error(), policy.ErrLoss.Error()) { // it names lines too, but the node has parsed them
+		return err
+	}
+	for _, w := range words {
+		if strings.Contains(err.Error(), fmt.Sprintf("%s:%d:", file, w.Line)) {
+			return fmt.Errorf("%w\nthe node runs an older version that does not support %s: "+
+				"upgrade it, or use another node",
+				err, w.Text)
+		}
+	}
+	return err
 }

@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"fmt"
@@ -9,11 +9,12 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
 )
 
 // TestPolicyForce: apply sends that it is forced only if it is, and says so if the node is of a version that does not know the field, or a word.
 func TestPolicyForce(t *testing.T) {
-	folder(t, map[string]string{"new.yaml": "version: 1\napi_keys: {}\npolicies: {}\n"})
+	commandtest.Chdir(t, map[string]string{"new.yaml": "version: 1\napi_keys: {}\npolicies: {}\n"})
 	var sent, refusal string
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
@@ -31,26 +32,64 @@ func TestPolicyForce(t *testing.T) {
 	}))
 	defer node.Close()
 	addr := node.Listener.Addr().String()
-	s := drossel(t, "", "policy", "apply", "new.yaml", "--force", "--addr", addr)
-	s.wants(t, said{
-		cli.ExitUnknown, "revision 2 (01234567) is in effect\nn1  up to date\nn2  still has 1 (8a), it does not know api_keys (line 2): update it\n",
-		"drossel: 1 of 2 nodes do not have it, and will adopt it once they are upgraded\n",
+	s := drossel.Run(t, "", "policy", "apply", "new.yaml", "--force", "--addr", addr)
+	s.Want(t, commandtest.Result{
+		Code: cli.ExitUnknown, Stdout: "revision 2 (01234567) is in effect\nn1  up to date\nn2  still has 1 (8a), it does not know api_keys (line 2): update it\n",
+		Stderr: "drossel: 1 of 2 nodes do not have it, and will adopt it once they are upgraded\n",
 	})
 	if !strings.Contains(sent, `"force":true`) {
 		t.Errorf("the node got %s", sent)
 	}
-	drossel(t, "", "policy", "rollback", "--force", "--addr", addr)
+	drossel.Run(t, "", "policy", "rollback", "--force", "--addr", addr)
 	if !strings.Contains(sent, `"force":true`) {
 		t.Errorf("the node got %s", sent)
 	}
 	refusal = `invalid request: unknown field "force"`
-	s = drossel(t, "", "policy", "apply", "new.yaml", "--force", "--addr", addr)
-	if s.code != cli.ExitUnknown || !strings.Contains(s.errors, "does not support or need --force") {
+	s = drossel.Run(t, "", "policy", "apply", "new.yaml", "--force", "--addr", addr)
+	if s.Code != cli.ExitUnknown || !strings.Contains(s.Stderr, "does not support or need --force") {
 		t.Errorf("%+v", s)
 	}
 	refusal = `new.yaml:2:1: unknown field "api_keys": want version`
-	s = drossel(t, "", "policy", "apply", "new.yaml", "--addr", addr)
-	if s.code != cli.ExitNo || !strings.Contains(s.errors, "runs an older version that does not support api_keys: upgrade it") || strings.Contains(sent, "force") {
+	s = drossel.Run(t, "", "policy", "apply", "new.yaml", "--addr", addr)
+	if s.Code != cli.ExitNo || !strings.Contains(s.Stderr, "runs an older version that does not support api_keys: upgrade it") || strings.Contains(sent, "force") {
 		t.Errorf("%+v, and the node got %s", s, sent)
 	}
+}
+
+func TestRollbackReturnsToOwnPolicies(t *testing.T) {
+	run := drossel.LiveNode(t, commandtest.PoliciesWithRate("60/min"))
+	run("policy rollback", cli.ExitNo, "no policies have been applied")
+	run("policy apply six.yaml", cli.ExitYes)
+	run("policy apply seven.yaml", cli.ExitYes)
+	run("policy rollback --to 9", cli.ExitNo, "policy history", "policy withdraw")
+	run("policy rollback", cli.ExitYes)
+	run("check api a", cli.ExitYes, " of 6 left")
+	run("policy rollback", cli.ExitYes, "their own policies")
+	run("check api b", cli.ExitYes, " of 60 left")
+
+	// Repeating the command must not bring back what it has undone.
+	run("policy rollback", cli.ExitNo, "already use their own policies")
+	run("policy apply seven.yaml", cli.ExitYes)
+	run("policy rollback", cli.ExitYes, "their own policies")
+	run("policy rollback", cli.ExitNo, "already use their own policies")
+	run("check api c", cli.ExitYes, " of 60 left")
+	run("policy rollback --to 1", cli.ExitYes)
+	run("check api d", cli.ExitYes, " of 6 left")
+}
+
+func TestRollbackNeverRemovesAllLimits(t *testing.T) {
+	run := drossel.LiveNode(t, "")
+	run("policy list", cli.ExitYes, "no policies found")
+	run("policy apply six.yaml", cli.ExitYes)
+	run("policy rollback", cli.ExitNo, "drossel policy withdraw")
+	run("check api a", cli.ExitYes, " of 6 left")
+}
+
+func TestApplyDryRun(t *testing.T) {
+	run := drossel.LiveNode(t, commandtest.PoliciesWithRate("7/h"))
+	run("policy apply six.yaml --dry-run", cli.ExitYes, "-  api: {key: [user], limits: [{rate: 7/h}]}", "+  api: ")
+	run("policy apply seven.yaml --dry-run", cli.ExitYes, "already in effect")
+	run("policy apply bad.yaml --dry-run", cli.ExitNo, "bad.yaml:3:")
+	run("check api a", cli.ExitYes, " of 7 left")
+	run("policy get 1", cli.ExitNo)
 }

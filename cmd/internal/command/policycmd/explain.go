@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"context"
@@ -10,6 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
 )
 
@@ -71,7 +73,7 @@ attributes with "hash: true".`,
 	flags.Int64Var(&f.cost, "cost", 1, "`COUNT` of tokens that the request costs")
 	flags.StringSliceVar(&f.costs, "costs", nil, "costs for limits that count other units, as `UNIT=COUNT,...`")
 	flags.BoolVar(&f.asJSON, "json", false, "print as JSON")
-	addAddr(cmd, &f.addr)
+	remote.AddAddrFlags(cmd, &f.addr)
 	// --policy is a file for serve and replay, and --key a list of attributes.
 	settings.CommandLineOnly(flags, "policy", "key")
 	return cmd
@@ -79,13 +81,13 @@ attributes with "hash: true".`,
 
 func (f *explainFlags) request(cmd *cobra.Command) (req policy.Request, err error) {
 	req = policy.Request{Policy: f.policy, Key: f.key, Cost: f.cost}
-	if req.Attributes, err = attributesOf(f.attrs); err != nil {
+	if req.Attributes, err = remote.ParseAttributes(f.attrs); err != nil {
 		return req, err
 	}
-	if req.Costs, err = amountsOf("costs", f.costs); err != nil {
+	if req.Costs, err = remote.ParseAmounts("costs", f.costs); err != nil {
 		return req, err
 	}
-	if req.Costs != nil && !given(cmd, "cost") {
+	if req.Costs != nil && !cli.Given(cmd, "cost") {
 		req.Cost = 0
 	} else if req.Cost < 1 {
 		return req, fmt.Errorf("--cost is %d, want 1 or more: explain never consumes tokens", req.Cost)
@@ -105,7 +107,7 @@ func (f *explainFlags) ask(ctx context.Context, req *policy.Request) (x policy.E
 	if req.Key != "" {
 		in["key"] = req.Key
 	}
-	err = client{f.addr}.ask(ctx, http.MethodPost, "/v1/policies/explain", in, &x)
+	err = remote.Client{Addr: f.addr}.Ask(ctx, http.MethodPost, "/v1/policies/explain", in, &x)
 	return x, err
 }
 

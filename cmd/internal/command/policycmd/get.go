@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"context"
@@ -13,6 +13,8 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy/yamltext"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
 )
 
@@ -22,7 +24,7 @@ func fetchPolicies(ctx context.Context, addr string, number uint64) (p nodeapi.P
 	if number > 0 {
 		path += "?number=" + strconv.FormatUint(number, 10)
 	}
-	err = client{addr}.ask(ctx, http.MethodGet, path, nil, &p)
+	err = remote.Client{Addr: addr}.Ask(ctx, http.MethodGet, path, nil, &p)
 	return p, err
 }
 
@@ -70,11 +72,11 @@ source, go to stderr.`,
 			if number == 0 && p.Error != "" {
 				fmt.Fprintf(notes, "its own source: %s\n", p.Error)
 			}
-			return printResult(cmd, p, "%s", p.Text)
+			return output.PrintResult(cmd, p, "%s", p.Text)
 		},
 	}
-	addExplicitJSON(cmd)
-	addAddr(cmd, &addr)
+	output.AddExplicitJSONFlag(cmd)
+	remote.AddAddrFlags(cmd, &addr)
 	return cmd
 }
 
@@ -122,14 +124,14 @@ did not answer.`,
 				fails = len(d.Losses) > 0
 			}
 			defer printLosses(cmd, d.Losses)
-			if err := printResult(cmd, d, "%s", d.Diff); err != nil || !fails {
+			if err := output.PrintResult(cmd, d, "%s", d.Diff); err != nil || !fails {
 				return err
 			}
 			return &cli.ExitError{Code: cli.ExitNo}
 		},
 	}
-	addJSON(cmd)
-	addAddr(cmd, &addr)
+	output.AddJSONFlag(cmd)
+	remote.AddAddrFlags(cmd, &addr)
 	return cmd
 }
 

@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"errors"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/envoyimport"
 )
 
@@ -64,7 +65,7 @@ file is unreadable.`,
 		},
 	}
 	cmd.Flags().BoolVar(&lossy, "lossy", false, "write the policies even if some decisions would differ")
-	addExplicitJSON(cmd)
+	output.AddExplicitJSONFlag(cmd)
 	return cmd
 }
 

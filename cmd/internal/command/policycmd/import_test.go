@@ -1,30 +1,33 @@
-package main
+package policycmd
 
 import (
 	"strings"
 	"testing"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
 )
 
 func TestPolicyImportEnvoy(t *testing.T) {
-	folder(t, map[string]string{
+	commandtest.Chdir(t, map[string]string{
 		"edge.yaml": "domain: edge\ndescriptors:\n- {key: user, detailed_metric: true, rate_limit: {unit: minute, requests_per_unit: 10}}\n",
 		"mesh.yaml": "domain: mesh\ndescriptors:\n- {key: user, quota_mode: true, rate_limit: {unit: hour, requests_per_unit: 5}}\n",
 		"bad.yaml":  "domain: bad\ndescriptors:\n- {key: user, rate_limit: {unit: minuts}}\n",
 	})
 	const noted = "note: edge.yaml:3: detailed_metric: Drossel labels metrics"
-	written := drossel(t, "", "policy", "import", "envoy", "edge.yaml")
-	if written.code != cli.ExitYes || !strings.HasPrefix(written.errors, noted) || !strings.Contains(written.out, "\n  edge.user:\n") {
+	written := drossel.Run(t, "", "policy", "import", "envoy", "edge.yaml")
+	if written.Code != cli.ExitYes || !strings.HasPrefix(written.Stderr, noted) ||
+		!strings.Contains(written.Stdout, "\n  edge.user:\n") {
 		t.Errorf("%+v", written)
 	}
-	if warned := "\nwarning: edge.yaml:3: rate_limit: the limits in this file are not enforced for costs that Envoy charges after the response "; !strings.Contains(written.errors, warned) {
-		t.Errorf("%s\nwant%s", written.errors, warned)
+	if warned := "\nwarning: edge.yaml:3: rate_limit: the limits in this file are not enforced for costs that Envoy charges after the response "; !strings.Contains(written.Stderr, warned) {
+		t.Errorf("%s\nwant%s", written.Stderr, warned)
 	}
-	valid := drossel(t, written.out, "policy", "validate", "-")
-	valid.wants(t, said{cli.ExitYes, "-: 1 policy, 1 limit, 0 tiers, 0 overrides\n", ""})
-	explained := drossel(t, written.out, "policy", "explain", "-", "--attr", "domain=edge", "--attr", "descriptor=user", "--attr", "user=ann")
-	if explained.code != cli.ExitYes || !strings.Contains(explained.out, "edge.user") {
+	valid := drossel.Run(t, written.Stdout, "policy", "validate", "-")
+	valid.Want(t, commandtest.Result{Code: cli.ExitYes, Stdout: "-: 1 policy, 1 limit, 0 tiers, 0 overrides\n",
+		Stderr: ""})
+	explained := drossel.Run(t, written.Stdout, "policy", "explain", "-", "--attr", "domain=edge", "--attr", "descriptor=user", "--attr", "user=ann")
+	if explained.Code != cli.ExitYes || !strings.Contains(explained.Stdout, "edge.user") {
 		t.Errorf("%+v", explained)
 	}
 
@@ -44,12 +47,12 @@ func TestPolicyImportEnvoy(t *testing.T) {
 		{strings.Repeat("#", 1<<20+1), []string{"-"}, cli.ExitNo, "", "more than 1048576 bytes"},
 		{"", nil, cli.ExitNo, "", "wrong number of arguments"},
 	} {
-		got := drossel(t, tt.stdin, append([]string{"policy", "import", "envoy"}, tt.args...)...)
-		if got.code != tt.code || !strings.Contains(got.errors, tt.err) || !strings.Contains(got.out, tt.out) || tt.out == "" && got.out != "" {
+		got := drossel.Run(t, tt.stdin, append([]string{"policy", "import", "envoy"}, tt.args...)...)
+		if got.Code != tt.code || !strings.Contains(got.Stderr, tt.err) || !strings.Contains(got.Stdout, tt.out) || tt.out == "" && got.Stdout != "" {
 			t.Errorf("%q: %+v, want %+v", tt.args, got, tt)
 		}
 	}
-	if got := drossel(t, "", "policy", "import"); got.code != cli.ExitYes || !strings.Contains(got.out, "import envoy config.yaml") {
+	if got := drossel.Run(t, "", "policy", "import"); got.Code != cli.ExitYes || !strings.Contains(got.Stdout, "import envoy config.yaml") {
 		t.Errorf("%+v", got)
 	}
 }
@@ -57,19 +60,19 @@ func TestPolicyImportEnvoy(t *testing.T) {
 func TestPolicyImportPrices(t *testing.T) {
 	const prices = `{"acme/large": {"litellm_provider": "acme", "input_cost_per_token": 3e-6, "output_cost_per_token": 0,
 		"input_cost_per_token_above_200k_tokens": 6e-6, "input_cost_per_image": 0.01}, "painter": {"litellm_provider": "acme"}}`
-	got := drossel(t, prices, "policy", "import", "prices", "--provider", "acme", "-")
-	if got.code != cli.ExitYes || !strings.Contains(got.errors, `not imported: "input_cost_per_image" of "large"`) ||
-		!strings.Contains(got.errors, `not priced by input tokens: "painter"`) {
+	got := drossel.Run(t, prices, "policy", "import", "prices", "--provider", "acme", "-")
+	if got.Code != cli.ExitYes || !strings.Contains(got.Stderr, `not imported: "input_cost_per_image" of "large"`) ||
+		!strings.Contains(got.Stderr, `not priced by input tokens: "painter"`) {
 		t.Fatalf("%+v", got)
 	}
-	limits := "version: 1\npolicies: {spend: {key: [], limits: {price: 5/day}}}\n" + got.out
-	got = drossel(t, limits, "policy", "explain", "-", "--attr", "model=large", "--costs", "input_tokens=300000")
-	if !strings.Contains(got.out, "takes 1.8 price") {
+	limits := "version: 1\npolicies: {spend: {key: [], limits: {price: 5/day}}}\n" + got.Stdout
+	got = drossel.Run(t, limits, "policy", "explain", "-", "--attr", "model=large", "--costs", "input_tokens=300000")
+	if !strings.Contains(got.Stdout, "takes 1.8 price") {
 		t.Errorf("%+v", got)
 	}
-	folder(t, map[string]string{"page.json": "<html>"})
+	commandtest.Chdir(t, map[string]string{"page.json": "<html>"})
 	for name, code := range map[string]int{"page.json": cli.ExitNo, "absent.json": cli.ExitUnknown} {
-		if got := drossel(t, "", "policy", "import", "prices", name); got.code != code || got.out != "" || !strings.Contains(got.errors, name) {
+		if got := drossel.Run(t, "", "policy", "import", "prices", name); got.Code != code || got.Stdout != "" || !strings.Contains(got.Stderr, name) {
 			t.Errorf("%+v", got)
 		}
 	}

@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"errors"
@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/starter"
 )
 
@@ -39,13 +40,13 @@ overwrites a file. The templates are:
 			if err := writeNew(map[string][]byte{out: s.Policies(out), tests: s.Tests(out)}, out, tests); err != nil {
 				return err
 			}
-			return printResult(cmd, map[string]string{"policies": out, "tests": tests}, nextSteps, out, tests)
+			return output.PrintResult(cmd, map[string]string{"policies": out, "tests": tests}, nextSteps, out, tests)
 		},
 	}
 	cmd.Flags().StringVar(&of, "for", "", "`TEMPLATE` to start from: "+strings.Join(starter.Names(), ", "))
 	cmd.Flags().StringVar(&out, "out", "limits.yaml",
 		"`FILE` to write, with its tests in a file named with _test; - prints only the policies")
-	addExplicitJSON(cmd)
+	output.AddExplicitJSONFlag(cmd)
 	cli.Complete(cmd, "for", starter.Names()...)
 	return cmd
 }
@@ -82,5 +83,5 @@ const nextSteps = `Created %[1]s (policies) and %[2]s (tests). Edit both, then r
 
 // printYAML prints generated policies, with --json as the field "yaml" of an object.
 func printYAML(cmd *cobra.Command, text []byte) error {
-	return printResult(cmd, map[string]string{"yaml": string(text)}, "%s", text)
+	return output.PrintResult(cmd, map[string]string{"yaml": string(text)}, "%s", text)
 }

@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"fmt"
@@ -10,6 +10,8 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 )
 
 // listedPolicy is a row of drossel policy list. It has the names of the limits and tiers.
@@ -48,18 +50,18 @@ definitions, run drossel policy get.`,
 				rows = listPolicies(set)
 			}
 			if asJSON || len(rows) == 0 {
-				return printResult(cmd, rows, "no policies found\n")
+				return output.PrintResult(cmd, rows, "no policies found\n")
 			}
-			t := newTable(tableOut(cmd))
+			t := output.NewTable(output.TableWriter(cmd))
 			fmt.Fprintln(t, "NAME\tKEY\tLIMITS\tTIERS")
-			list := func(names []string) string { return dash(strings.Join(names, ", ")) }
+			list := func(names []string) string { return output.Dash(strings.Join(names, ", ")) }
 			for _, r := range rows {
 				fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", r.Name, list(r.Key), list(r.Limits), list(r.Tiers))
 			}
 			return t.Flush()
 		},
 	}
-	addFlags(cmd, &addr, &asJSON)
+	remote.AddQueryFlags(cmd, &addr, &asJSON)
 	return cmd
 }
 

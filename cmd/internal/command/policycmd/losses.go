@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"errors"
@@ -10,6 +10,8 @@ import (
 	"golang.org/x/term"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/node/review"
 )
 
@@ -29,7 +31,7 @@ func lossCheck(cmd *cobra.Command) string {
 func applyPolicies(cmd *cobra.Command, addr string, file namedText, in map[string]any) error {
 	const path = "/v1/policies/apply"
 	err := changePolicies(cmd, addr, path, in)
-	if older, ok := errors.AsType[*olderNodeError](err); ok && older.field == refuseLossField {
+	if older, ok := errors.AsType[*remote.OlderNodeError](err); ok && older.Field == refuseLossField {
 		if current, err := fetchPolicies(cmd.Context(), addr, 0); err == nil { // otherwise applying reports it
 			losses, _ := lossesOf(namedText{current.Name, current.Text}, file)
 			printLosses(cmd, losses)
@@ -62,6 +64,6 @@ func lossesOf(from, to namedText) (losses []string, err error) {
 
 func printLosses(cmd *cobra.Command, losses []string) {
 	for _, line := range losses {
-		fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning:", printable(line))
+		fmt.Fprintln(cmd.ErrOrStderr(), "drossel: warning:", output.Printable(line))
 	}
 }

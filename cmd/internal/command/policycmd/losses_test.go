@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"encoding/json"
@@ -9,18 +9,19 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
 )
 
 const lostQuota = `the rate "api" is now named "api-2"`
 
 var editedFiles = map[string]string{
-	"old": policiesWithRate("5/d"), "raised": policiesWithRate("9/d"), "moved": policiesWithRate("9/s}, {rate: 5/d"),
-	"named": policiesWithRate("5/d, name: day"), "bad": "version: 1\npolicies: [",
+	"old": commandtest.PoliciesWithRate("5/d"), "raised": commandtest.PoliciesWithRate("9/d"), "moved": commandtest.PoliciesWithRate("9/s}, {rate: 5/d"),
+	"named": commandtest.PoliciesWithRate("5/d, name: day"), "bad": "version: 1\npolicies: [",
 }
 
 func TestCommandsReportLosses(t *testing.T) {
-	run := liveNode(t, editedFiles["old"])
-	folder(t, editedFiles)
+	run := drossel.LiveNode(t, editedFiles["old"])
+	commandtest.Chdir(t, editedFiles)
 	run("policy diff old raised", cli.ExitYes, "+  api")
 	run("policy diff old moved --json", cli.ExitNo, lostQuota, `"losses":["moved:3:`)
 	run("policy diff old bad", cli.ExitNo, "bad:")
@@ -40,8 +41,8 @@ func TestCommandsReportLosses(t *testing.T) {
 }
 
 func TestScriptRestoresFormerFile(t *testing.T) {
-	run := liveNode(t, editedFiles["old"])
-	folder(t, editedFiles)
+	run := drossel.LiveNode(t, editedFiles["old"])
+	commandtest.Chdir(t, editedFiles)
 	run("check api ann --cost 3", cli.ExitYes)
 	run("policy apply moved --accept-loss", cli.ExitYes, lostQuota)
 	run("check api bob", cli.ExitYes)
@@ -52,16 +53,16 @@ func TestScriptRestoresFormerFile(t *testing.T) {
 
 func TestRefusalDoesNotBlameTheVersion(t *testing.T) {
 	const start = "version: 1\npolicies:\n  api: {key: [user], limits: ["
-	run := liveNode(t, start+"{quota: 5/month, starts: 3}]}")
-	folder(t, map[string]string{"moved": start + "{rate: 1/s}, {quota: 5/month, starts: 3}]}"})
+	run := drossel.LiveNode(t, start+"{quota: 5/month, starts: 3}]}")
+	commandtest.Chdir(t, map[string]string{"moved": start + "{rate: 1/s}, {quota: 5/month, starts: 3}]}"})
 	run("check api ann", cli.ExitYes)
-	if s := run("policy apply moved", cli.ExitNo, "--accept-loss"); strings.Contains(s.errors, "older version") {
-		t.Error(s.errors)
+	if s := run("policy apply moved", cli.ExitNo, "--accept-loss"); strings.Contains(s.Stderr, "older version") {
+		t.Error(s.Stderr)
 	}
 }
 
 func TestLossesAtOlderNode(t *testing.T) {
-	folder(t, editedFiles)
+	commandtest.Chdir(t, editedFiles)
 	older := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), refuseLossField) {
 			http.Error(w, `{"error": {"message": "unknown field \"refuse_loss\""}}`, http.StatusBadRequest)
@@ -70,8 +71,8 @@ func TestLossesAtOlderNode(t *testing.T) {
 		json.NewEncoder(w).Encode(map[string]string{"text": editedFiles["old"]})
 	}))
 	defer older.Close()
-	s := drossel(t, "", "policy", "apply", "moved", "--addr", older.URL)
-	if s.code != cli.ExitYes || !strings.Contains(s.errors, lostQuota) {
+	s := drossel.Run(t, "", "policy", "apply", "moved", "--addr", older.URL)
+	if s.Code != cli.ExitYes || !strings.Contains(s.Stderr, lostQuota) {
 		t.Errorf("%+v", s)
 	}
 }

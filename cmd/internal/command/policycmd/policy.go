@@ -1,10 +1,13 @@
-package main
+package policycmd
 
 import (
 	"github.com/spf13/cobra"
+
+	"github.com/drossel-dev/drossel/cmd/internal/cli"
 )
 
-func policyCommand() *cobra.Command {
+// Command returns the command "drossel policy".
+func Command() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "policy",
 		Short: "Write, test and apply policies",
@@ -16,9 +19,9 @@ policy apply.`,
   drossel policy apply limits.yaml --dry-run
   drossel policy apply limits.yaml`,
 	}
-	addGroup(cmd, "Work with policy files (no node needed)", policyInitCommand(), policyValidateCommand(),
+	cli.AddGroup(cmd, "Work with policy files (no node needed)", policyInitCommand(), policyValidateCommand(),
 		policyTestCommand(), policyExplainCommand(), policyImportCommand(), policySchemaCommand())
-	addGroup(cmd, "Manage the cluster's policies", policyListCommand(), policyShowCommand(), policyDiffCommand(),
+	cli.AddGroup(cmd, "Manage the cluster's policies", policyListCommand(), policyShowCommand(), policyDiffCommand(),
 		policyApplyCommand(), policyHistoryCommand(), policyRollbackCommand(), policyWithdrawCommand())
 	return cmd
 }

@@ -1,7 +1,6 @@
-package main
+package policycmd
 
 import (
-	"bytes"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -11,53 +10,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
 	"github.com/drossel-dev/drossel/cmd/internal/starter"
 	"github.com/drossel-dev/drossel/test/machine"
 )
-
-// said is what a command has said, and its exit code.
-type said struct {
-	code        int
-	out, errors string
-}
-
-// drossel runs a command in this process.
-func drossel(t *testing.T, stdin string, args ...string) said {
-	t.Helper()
-	var out, errors bytes.Buffer
-	cmd := root()
-	cmd.SetArgs(args)
-	cmd.SetIn(strings.NewReader(stdin))
-	cmd.SetOut(&out)
-	cmd.SetErr(&errors)
-	code := execute(t.Context(), cmd)
-	return said{code, out.String(), errors.String()}
-}
-
-func (s said) wants(t *testing.T, want said) {
-	t.Helper()
-	if diff := cmp.Diff(want, s, cmp.AllowUnexported(said{})); diff != "" {
-		t.Error(diff)
-	}
-}
-
-// folder goes to a new one, with files in it.
-func folder(t *testing.T, files map[string]string) {
-	t.Helper()
-	t.Chdir(t.TempDir())
-	for name, text := range files {
-		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
 
 const (
 	goodPolicies = `version: 1
@@ -83,31 +41,34 @@ policies:
 )
 
 func TestPolicyValidate(t *testing.T) {
-	folder(t, map[string]string{"good.yaml": goodPolicies, "bad.yaml": badPolicies, "doubtful.yaml": doubtfulPolicies})
+	commandtest.Chdir(t, map[string]string{
+		"good.yaml": goodPolicies, "bad.yaml": badPolicies, "doubtful.yaml": doubtfulPolicies,
+	})
 	const good = "good.yaml: 2 policies, 5 limits, 2 tiers, 1 override\n"
 	const bad = `bad.yaml:3:14: policy "api": key: want a list: write [user]
 bad.yaml:3:39: policy "api": limit 1: rate "10/minuts", byte 4: unknown unit "minuts", want ns, us, ms, s, min, h, d or week
 `
 	const unread = "open no.yaml: no such file or directory"
-	drossel(t, "", "policy", "validate", "good.yaml").wants(t, said{cli.ExitYes, good, ""})
-	drossel(t, goodPolicies, "policy", "validate", "-").wants(t, said{cli.ExitYes, strings.Replace(good, "good.yaml", "-", 1), ""})
-	drossel(t, "", "policy", "validate", "bad.yaml", "good.yaml").wants(t, said{cli.ExitNo, bad + good, ""})
-	drossel(t, "", "policy", "validate", "good.yaml", "no.yaml").wants(t, said{cli.ExitUnknown, good, "drossel: " + unread + "\n"})
-	drossel(t, "", "policy", "validate", "no.yaml", "bad.yaml").wants(t, said{cli.ExitNo, bad, "drossel: " + unread + "\n"})
-	drossel(t, "", "policy", "validate", "doubtful.yaml").wants(t, said{
-		cli.ExitYes, "doubtful.yaml: 2 policies, 2 limits, 0 tiers, 0 overrides\n",
-		`warning: doubtful.yaml:4:3: policy "all" has no "when", so it applies to every request that names no policy, in addition to the policies that match: ` +
+	drossel.Run(t, "", "policy", "validate", "good.yaml").Want(t,
+		commandtest.Result{Code: cli.ExitYes, Stdout: good, Stderr: ""})
+	drossel.Run(t, goodPolicies, "policy", "validate", "-").Want(t, commandtest.Result{Code: cli.ExitYes, Stdout: strings.Replace(good, "good.yaml", "-", 1), Stderr: ""})
+	drossel.Run(t, "", "policy", "validate", "bad.yaml", "good.yaml").Want(t, commandtest.Result{Code: cli.ExitNo, Stdout: bad + good, Stderr: ""})
+	drossel.Run(t, "", "policy", "validate", "good.yaml", "no.yaml").Want(t, commandtest.Result{Code: cli.ExitUnknown, Stdout: good, Stderr: "drossel: " + unread + "\n"})
+	drossel.Run(t, "", "policy", "validate", "no.yaml", "bad.yaml").Want(t, commandtest.Result{Code: cli.ExitNo, Stdout: bad, Stderr: "drossel: " + unread + "\n"})
+	drossel.Run(t, "", "policy", "validate", "doubtful.yaml").Want(t, commandtest.Result{
+		Code: cli.ExitYes, Stdout: "doubtful.yaml: 2 policies, 2 limits, 0 tiers, 0 overrides\n",
+		Stderr: `warning: doubtful.yaml:4:3: policy "all" has no "when", so it applies to every request that names no policy, in addition to the policies that match: ` +
 			"add a \"when\", or list it in another policy's \"with\"\n" +
 			`warning: doubtful.yaml:4:15: policy "all": key: "ip" is compared as text, so an IPv6 client gets a bucket ` +
 			"for each of its 2^64 addresses: write attributes: {ip: {ipv4: 32, ipv6: 64}} above the policies\n",
 	})
-	drossel(t, "", "policy", "validate").wants(t, said{cli.ExitNo, "", "drossel: wrong number of arguments (0)\nUsage: drossel policy validate FILE... [flags]\n"})
+	drossel.Run(t, "", "policy", "validate").Want(t, commandtest.Result{Code: cli.ExitNo, Stdout: "", Stderr: "drossel: wrong number of arguments (0)\nUsage: drossel policy validate FILE... [flags]\n"})
 }
 
 // TestPolicySaved: what a node gets of a file is what validate has read of it.
 func TestPolicySaved(t *testing.T) {
-	folder(t, map[string]string{"chat.yaml": "```yaml\n" + goodPolicies + "```\n", "latin.yaml": "version: 1\npolicies: {M\xfc: 1}\n"})
-	drossel(t, "", "policy", "validate", "chat.yaml").wants(t, said{cli.ExitYes, "chat.yaml: 2 policies, 5 limits, 2 tiers, 1 override\n", ""})
+	commandtest.Chdir(t, map[string]string{"chat.yaml": "```yaml\n" + goodPolicies + "```\n", "latin.yaml": "version: 1\npolicies: {M\xfc: 1}\n"})
+	drossel.Run(t, "", "policy", "validate", "chat.yaml").Want(t, commandtest.Result{Code: cli.ExitYes, Stdout: "chat.yaml: 2 policies, 5 limits, 2 tiers, 1 override\n", Stderr: ""})
 	var sent struct{ Text string }
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet { // for the policies in effect
@@ -121,13 +82,14 @@ func TestPolicySaved(t *testing.T) {
 	}))
 	defer node.Close()
 	addr := node.Listener.Addr().String()
-	drossel(t, "", "policy", "apply", "chat.yaml", "--addr", addr).wants(t, said{cli.ExitYes, "revision 1 (01234567) is in effect\n", ""})
+	drossel.Run(t, "", "policy", "apply", "chat.yaml", "--addr", addr).Want(t, commandtest.Result{Code: cli.ExitYes, Stdout: "revision 1 (01234567) is in effect\n", Stderr: ""})
 	if sent.Text != "\n"+goodPolicies+"\n" {
 		t.Errorf("the node got %q", sent.Text)
 	}
 	const wrong = "latin.yaml:2:13: byte 0xFC is not valid UTF-8, so the text is in another encoding, such as Windows-1252: save it as UTF-8\n"
-	drossel(t, "", "policy", "apply", "latin.yaml", "--addr", addr).wants(t, said{cli.ExitNo, "", "drossel: " + wrong})
-	drossel(t, "", "policy", "validate", "latin.yaml").wants(t, said{cli.ExitNo, wrong, ""})
+	drossel.Run(t, "", "policy", "apply", "latin.yaml", "--addr", addr).Want(t, commandtest.Result{Code: cli.ExitNo, Stdout: "", Stderr: "drossel: " + wrong})
+	drossel.Run(t, "", "policy", "validate", "latin.yaml").Want(t,
+		commandtest.Result{Code: cli.ExitNo, Stdout: wrong, Stderr: ""})
 }
 
 // TestPolicyWarnings: apply warns of what validate warns of.
@@ -137,42 +99,43 @@ policies:
   login: {when: {rout: /v1/login}, key: [user], limits: [{rate: 5/min}]}
   api: {when: {user: present}, key: [usr], limits: [{rate: 5/min, burst: 0}]}
 `
-	folder(t, map[string]string{"never.yaml": never})
+	commandtest.Chdir(t, map[string]string{"never.yaml": never})
 	const warnings = `warning: never.yaml:3:18: attribute "rout" is not built in, so only your own code can send it: did you mean "route"?
 warning: never.yaml:4:38: attribute "usr" differs from "user" elsewhere in this file: did you mean "user"?
 warning: never.yaml:4:67: policy "api": a burst of 0 denies every request, whatever the rate: remove it, or also write rate: 0/s if that is intended
 `
-	drossel(t, "", "policy", "validate", "never.yaml").wants(t, said{cli.ExitYes, "never.yaml: 2 policies, 2 limits, 0 tiers, 0 overrides\n", warnings})
+	drossel.Run(t, "", "policy", "validate", "never.yaml").Want(t, commandtest.Result{Code: cli.ExitYes, Stdout: "never.yaml: 2 policies, 2 limits, 0 tiers, 0 overrides\n", Stderr: warnings})
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, `{"edition": {"number": 1, "digest": "0123456789"}, "kept": true, "nodes": [{"node": "a", "has": true}]}`)
 	}))
 	defer node.Close()
-	drossel(t, "", "policy", "apply", "never.yaml", "--addr", node.Listener.Addr().String()).wants(t,
-		said{cli.ExitYes, "revision 1 (01234567) is in effect\na  up to date\n", warnings})
+	drossel.Run(t, "", "policy", "apply", "never.yaml", "--addr", node.Listener.Addr().String()).Want(t,
+		commandtest.Result{Code: cli.ExitYes, Stdout: "revision 1 (01234567) is in effect\na  up to date\n",
+			Stderr: warnings})
 }
 
 func TestPolicyInit(t *testing.T) {
 	machine.Heavy(t)
-	folder(t, nil)
+	commandtest.Chdir(t, nil)
 	for _, name := range starter.Names() {
 		out := name + "-limits.yaml"
-		drossel(t, "", "policy", "init", "--for", name, "--out", out).wants(t, said{cli.ExitYes, strings.ReplaceAll(
+		drossel.Run(t, "", "policy", "init", "--for", name, "--out", out).Want(t, commandtest.Result{Code: cli.ExitYes, Stdout: strings.ReplaceAll(
 			`Created FILE.yaml (policies) and FILE_test.yaml (tests). Edit both, then run:
 
   drossel policy validate FILE.yaml
   drossel policy test FILE_test.yaml
   drossel serve --policy FILE.yaml
-`, "FILE", name+"-limits"), ""})
-		s := drossel(t, "", "policy", "validate", out)
-		if s.code != cli.ExitYes || s.errors != "" {
+`, "FILE", name+"-limits"), Stderr: ""})
+		s := drossel.Run(t, "", "policy", "validate", out)
+		if s.Code != cli.ExitYes || s.Stderr != "" {
 			t.Errorf("%+v", s)
 		}
-		s = drossel(t, "", "policy", "test", name+"-limits_test.yaml")
-		if s.code != cli.ExitYes || !strings.HasSuffix(s.out, ", 0 failed\n") {
+		s = drossel.Run(t, "", "policy", "test", name+"-limits_test.yaml")
+		if s.Code != cli.ExitYes || !strings.HasSuffix(s.Stdout, ", 0 failed\n") {
 			t.Errorf("%+v", s)
 		}
-		s = drossel(t, "", "policy", "init", "--for", name, "--out", "-")
-		if _, err := policy.Parse("-", []byte(s.out)); err != nil || s.code != cli.ExitYes {
+		s = drossel.Run(t, "", "policy", "init", "--for", name, "--out", "-")
+		if _, err := policy.Parse("-", []byte(s.Stdout)); err != nil || s.Code != cli.ExitYes {
 			t.Errorf("%+v: %v", s, err)
 		}
 	}
@@ -180,16 +143,19 @@ func TestPolicyInit(t *testing.T) {
 
 // TestPolicyInitOverwritesNothing: neither of its two files, and leaves none of them alone behind.
 func TestPolicyInitOverwritesNothing(t *testing.T) {
-	folder(t, map[string]string{"a.yaml": "mine", "b_test.yaml": "mine"})
-	drossel(t, "", "policy", "init", "--for", "api", "--out", "a.yaml").wants(t,
-		said{cli.ExitNo, "", "drossel: a.yaml already exists: choose another file with --out\n"})
-	drossel(t, "", "policy", "init", "--for", "api", "--out", "b.yaml").wants(t,
-		said{cli.ExitNo, "", "drossel: b_test.yaml already exists: choose another file with --out\n"})
-	drossel(t, "", "policy", "init", "--for", "web").wants(t,
-		said{cli.ExitNo, "", "drossel: --for: unknown template \"web\", want api, llm, b2b, agents\n"})
-	drossel(t, "", "policy", "init").wants(t, said{cli.ExitNo, "", "drossel: --for is missing, want api, llm, b2b, agents\n"})
-	drossel(t, "", "policy", "init", "--for", "api", "--out", "no/a.yaml").wants(t,
-		said{cli.ExitUnknown, "", "drossel: open no/a.yaml: no such file or directory\n"})
+	commandtest.Chdir(t, map[string]string{"a.yaml": "mine", "b_test.yaml": "mine"})
+	drossel.Run(t, "", "policy", "init", "--for", "api", "--out", "a.yaml").Want(t,
+		commandtest.Result{Code: cli.ExitNo, Stdout: "",
+			Stderr: "drossel: a.yaml already exists: choose another file with --out\n"})
+	drossel.Run(t, "", "policy", "init", "--for", "api", "--out", "b.yaml").Want(t,
+		commandtest.Result{Code: cli.ExitNo, Stdout: "",
+			Stderr: "drossel: b_test.yaml already exists: choose another file with --out\n"})
+	drossel.Run(t, "", "policy", "init", "--for", "web").Want(t,
+		commandtest.Result{Code: cli.ExitNo, Stdout: "", Stderr: "drossel: --for: unknown template \"web\", want api, llm, b2b, agents\n"})
+	drossel.Run(t, "", "policy", "init").Want(t, commandtest.Result{Code: cli.ExitNo, Stdout: "", Stderr: "drossel: --for is missing, want api, llm, b2b, agents\n"})
+	drossel.Run(t, "", "policy", "init", "--for", "api", "--out", "no/a.yaml").Want(t,
+		commandtest.Result{Code: cli.ExitUnknown, Stdout: "",
+			Stderr: "drossel: open no/a.yaml: no such file or directory\n"})
 	found, err := filepath.Glob("*")
 	if err != nil || strings.Join(found, " ") != "a.yaml b_test.yaml" {
 		t.Errorf("%q, %v", found, err)
@@ -202,12 +168,12 @@ func TestPolicyInitOverwritesNothing(t *testing.T) {
 }
 
 func TestPolicySchema(t *testing.T) {
-	s := drossel(t, "", "policy", "schema")
+	s := drossel.Run(t, "", "policy", "schema")
 	var schema struct {
 		Schema     string `json:"$schema"`
 		Properties map[string]any
 	}
-	if err := json.Unmarshal([]byte(s.out), &schema); err != nil || s.code != cli.ExitYes || s.errors != "" {
+	if err := json.Unmarshal([]byte(s.Stdout), &schema); err != nil || s.Code != cli.ExitYes || s.Stderr != "" {
 		t.Fatalf("%v: %+v", err, s)
 	}
 	if !strings.Contains(schema.Schema, "2020-12") || schema.Properties["policies"] == nil {
@@ -216,11 +182,11 @@ func TestPolicySchema(t *testing.T) {
 }
 
 func TestPolicyExplain(t *testing.T) {
-	folder(t, map[string]string{"good.yaml": goodPolicies, "bad.yaml": badPolicies, "settings.yaml": "policy: other.yaml\nkey: [a, b]\n"})
+	commandtest.Chdir(t, map[string]string{"good.yaml": goodPolicies, "bad.yaml": badPolicies, "settings.yaml": "policy: other.yaml\nkey: [a, b]\n"})
 	t.Setenv("DROSSEL_POLICY", "serve.yaml") // these are of serve, and of replay
 	t.Setenv("DROSSEL_KEY", "ip,user")
-	drossel(t, "", "policy", "explain", "good.yaml", "--attr", "user=ann", "--attr", "tier=pro", "--attr", "api_key=a=b", "--cost", "2").wants(t,
-		said{cli.ExitYes, `api applies: when {user: present}
+	drossel.Run(t, "", "policy", "explain", "good.yaml", "--attr", "user=ann", "--attr", "tier=pro", "--attr", "api_key=a=b", "--cost", "2").Want(t,
+		commandtest.Result{Code: cli.ExitYes, Stdout: `api applies: when {user: present}
   key     ann
   limits  tier pro
     api: 50/s, burst 50, takes 2 requests
@@ -228,17 +194,17 @@ keys applies: when {api_key: present}
   key     ...
   limits  its own limits
     keys: 7/s, burst 7, takes 2 requests
-`, ""})
-	drossel(t, goodPolicies, "policy", "explain", "-", "--policy", "api", "--key", "acme", "--costs", "requests=3", "--config", "settings.yaml").wants(t,
-		said{cli.ExitYes, `api applies: named by the request
+`, Stderr: ""})
+	drossel.Run(t, goodPolicies, "policy", "explain", "-", "--policy", "api", "--key", "acme", "--costs", "requests=3", "--config", "settings.yaml").Want(t,
+		commandtest.Result{Code: cli.ExitYes, Stdout: `api applies: named by the request
   key     acme
   limits  override acme
     api: 10/s, burst 10, takes 3 requests
-`, ""})
-	drossel(t, "", "policy", "explain", "good.yaml", "--policy", "api", "--key", "<acme>", "--json").wants(t, said{cli.ExitYes,
-		`{"policies":[{"policy":"api","applies":true,"why":"named by the request","key":"<acme>","variant":"its own limits",` +
+`, Stderr: ""})
+	drossel.Run(t, "", "policy", "explain", "good.yaml", "--policy", "api", "--key", "<acme>", "--json").Want(t, commandtest.Result{Code: cli.ExitYes,
+		Stdout: `{"policies":[{"policy":"api","applies":true,"why":"named by the request","key":"<acme>","variant":"its own limits",` +
 			`"limits":[{"name":"api","limit":"5/s, burst 5","unit":"requests","cost":1},` +
-			`{"name":"api-2","limit":"100/h, burst 100","unit":"requests","cost":1}]}]}` + "\n", ""})
+			`{"name":"api-2","limit":"100/h, burst 100","unit":"requests","cost":1}]}]}` + "\n", Stderr: ""})
 	for _, c := range []struct {
 		args string
 		code int
@@ -253,15 +219,15 @@ keys applies: when {api_key: present}
 		{"no.yaml", cli.ExitUnknown, "open no.yaml: no such file"},
 		{"good.yaml bad.yaml", cli.ExitNo, "wrong number of arguments (2)"},
 	} {
-		s := drossel(t, "", append([]string{"policy", "explain"}, strings.Fields(c.args)...)...)
-		if s.code != c.code || s.out != "" || !strings.HasPrefix(s.errors, "drossel: "+c.says) {
+		s := drossel.Run(t, "", append([]string{"policy", "explain"}, strings.Fields(c.args)...)...)
+		if s.Code != c.code || s.Stdout != "" || !strings.HasPrefix(s.Stderr, "drossel: "+c.says) {
 			t.Errorf("%s: %+v, want %s", c.args, s, c.says)
 		}
 	}
 }
 
 func TestPolicyTest(t *testing.T) {
-	folder(t, map[string]string{
+	commandtest.Chdir(t, map[string]string{
 		"etc/good.yaml": goodPolicies, "etc/bad.yaml": badPolicies,
 		"etc/tests/pass.yaml": `policies: ../good.yaml
 cases:
@@ -284,38 +250,27 @@ cases:
 	})
 	const failed = "etc/tests/fail.yaml:7: case staff: step 2: allowed is true, want false; decided_by is exempt, want owner " +
 		"(decided by exempt, policy api)\n"
-	drossel(t, "", "policy", "test", "etc/tests/pass.yaml").wants(t, said{cli.ExitYes, "2 cases, 2 steps, 0 failed\n", ""})
-	drossel(t, "", "policy", "test", "etc/tests/pass.yaml", "etc/tests/fail.yaml").wants(t,
-		said{cli.ExitNo, failed + "3 cases, 4 steps, 1 failed\n", ""})
-	drossel(t, "", "policy", "test", "--verbose", "etc/tests/pass.yaml").wants(t, said{cli.ExitYes,
-		`etc/tests/pass.yaml:4: case five at once: step 1: ok (decided by owner, policy api, limit api, remaining 0, retry after 200ms)
+	drossel.Run(t, "", "policy", "test", "etc/tests/pass.yaml").Want(t, commandtest.Result{Code: cli.ExitYes, Stdout: "2 cases, 2 steps, 0 failed\n", Stderr: ""})
+	drossel.Run(t, "", "policy", "test", "etc/tests/pass.yaml", "etc/tests/fail.yaml").Want(t,
+		commandtest.Result{Code: cli.ExitNo, Stdout: failed + "3 cases, 4 steps, 1 failed\n", Stderr: ""})
+	drossel.Run(t, "", "policy", "test", "--verbose", "etc/tests/pass.yaml").Want(t,
+		commandtest.Result{Code: cli.ExitYes,
+			Stdout: `etc/tests/pass.yaml:4: case five at once: step 1: ok (decided by owner, policy api, limit api, remaining 0, retry after 200ms)
 etc/tests/pass.yaml:6: case a user is missing: step 1: ok (refused: invalid request: policy "api" is keyed by "user": attribute "user" is absent or empty)
 2 cases, 2 steps, 0 failed
-`, ""})
-	drossel(t, "", "policy", "test", "invalid.yaml", "of-bad.yaml").wants(t, said{cli.ExitNo,
-		`invalid.yaml:2:19: case "a": unknown field "step": did you mean "steps"?
+`, Stderr: ""})
+	drossel.Run(t, "", "policy", "test", "invalid.yaml", "of-bad.yaml").Want(t, commandtest.Result{Code: cli.ExitNo,
+		Stdout: `invalid.yaml:2:19: case "a": unknown field "step": did you mean "steps"?
 etc/bad.yaml:3:14: policy "api": key: want a list: write [user]
 etc/bad.yaml:3:39: policy "api": limit 1: rate "10/minuts", byte 4: unknown unit "minuts", want ns, us, ms, s, min, h, d or week
 0 cases, 0 steps, 0 failed, 3 problems
-`, ""})
-	drossel(t, "", "policy", "test", "of-none.yaml", "no.yaml", "etc/tests/pass.yaml").wants(t, said{cli.ExitUnknown, "2 cases, 2 steps, 0 failed\n",
-		"drossel: of-none.yaml:1:11: policies: open none.yaml: no such file or directory\nopen no.yaml: no such file or directory\n"})
-	drossel(t, "", "policy", "test", "no.yaml", "etc/tests/fail.yaml").wants(t, said{cli.ExitNo, failed + "1 case, 2 steps, 1 failed\n",
-		"drossel: open no.yaml: no such file or directory\n"})
-	drossel(t, "policies: etc/good.yaml\ncases: [{name: a, steps: [{expect: {allowed: true}}]}]\n", "policy", "test", "-", "--json").wants(t, said{cli.ExitYes,
-		`{"cases":1,"steps":1,"failed":0,"problems":[],"results":[{"file":"-","line":2,"case":"a","step":1,"at":"0s","passed":true,"times":1,` +
+`, Stderr: ""})
+	drossel.Run(t, "", "policy", "test", "of-none.yaml", "no.yaml", "etc/tests/pass.yaml").Want(t, commandtest.Result{Code: cli.ExitUnknown, Stdout: "2 cases, 2 steps, 0 failed\n",
+		Stderr: "drossel: of-none.yaml:1:11: policies: open none.yaml: no such file or directory\nopen no.yaml: no such file or directory\n"})
+	drossel.Run(t, "", "policy", "test", "no.yaml", "etc/tests/fail.yaml").Want(t, commandtest.Result{Code: cli.ExitNo, Stdout: failed + "1 case, 2 steps, 1 failed\n",
+		Stderr: "drossel: open no.yaml: no such file or directory\n"})
+	drossel.Run(t, "policies: etc/good.yaml\ncases: [{name: a, steps: [{expect: {allowed: true}}]}]\n", "policy", "test", "-", "--json").Want(t, commandtest.Result{Code: cli.ExitYes,
+		Stdout: `{"cases":1,"steps":1,"failed":0,"problems":[],"results":[{"file":"-","line":2,"case":"a","step":1,"at":"0s","passed":true,"times":1,` +
 			`"allowed":1,"decision":{"allowed":true,"decided_by":"no_policy","limit":"","never":false,"overage":false,"policy":"","remaining":0,` +
-			`"reset_after":"0s","retry_after":"0s","shadow_denied":false,"wait":"0s"}}]}` + "\n", ""})
-}
-
-func TestPolicyCommand(t *testing.T) {
-	s := drossel(t, "", "policy")
-	for _, want := range []string{"init", "validate", "explain", "test", "schema", "no node needed"} {
-		if s.code != cli.ExitYes || !strings.Contains(s.out, want) {
-			t.Errorf("%q is missing: %+v", want, s)
-		}
-	}
-	drossel(t, "", "policy", "vaildate").wants(t, said{cli.ExitNo, "", "drossel: unknown command \"vaildate\" for \"drossel policy\": did you mean validate?\n"})
-	drossel(t, "", "policy", "zzzzzzzz").wants(t, said{cli.ExitNo, "", "drossel: unknown command \"zzzzzzzz\" for \"drossel policy\"\n" +
-		"Run \"drossel policy --help\" for its commands\n"})
+			`"reset_after":"0s","retry_after":"0s","shadow_denied":false,"wait":"0s"}}]}` + "\n", Stderr: ""})
 }

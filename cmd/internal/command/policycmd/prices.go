@@ -1,4 +1,4 @@
-package main
+package policycmd
 
 import (
 	"fmt"
@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/priceimport"
 )
 
@@ -62,7 +63,7 @@ Exit codes: 0 prices were written, 1 the file is invalid, 2 it is unreadable.`,
 	}
 	cmd.Flags().StringSliceVar(&providers, "provider", nil,
 		"import only the models of these `PROVIDERS`, without their prefix; the first one with a name wins")
-	addExplicitJSON(cmd)
+	output.AddExplicitJSONFlag(cmd)
 	return cmd
 }
 

@@ -1,8 +1,9 @@
-package main
+package policycmd
 
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/schema"
 )
 
@@ -24,6 +25,6 @@ drossel policy validate.`,
 			return err
 		},
 	}
-	addJSON(cmd) // the output is always JSON
+	output.AddJSONFlag(cmd) // the output is always JSON
 	return cmd
 }

@@ -1,14 +1,18 @@
-package main
+package policycmd
 
 import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/versions"
+	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/node/review"
 )
 
@@ -33,7 +37,7 @@ Exit codes: 0 all files are valid, 1 one is invalid or unsupported, 2 one is unr
 			level := 0
 			if cmd.Flags().Changed("for") {
 				var err error
-				if level, err = levelFor(version); err != nil {
+				if level, err = versions.LevelFor(version); err != nil {
 					return err
 				}
 			}
@@ -63,7 +67,7 @@ Exit codes: 0 all files are valid, 1 one is invalid or unsupported, 2 one is unr
 	cmd.Flags().StringVar(&version, "for", "",
 		"also require support by an older `VERSION`: the output of its drossel version, its policy language "+
 			"level, or its release, such as 0.4")
-	addJSON(cmd)
+	output.AddJSONFlag(cmd)
 	return cmd
 }
 
@@ -112,15 +116,15 @@ func validate(name string, text []byte, level int) (*validation, error) {
 	if level > 0 {
 		v.Errors = problemsOf(unsupportedAt(level, name, set))
 		if v.Valid = len(v.Errors) == 0; v.Valid {
-			v.summary += fmt.Sprintf("%s: works with %s %d\n", name, languageLevel, level)
+			v.summary += fmt.Sprintf("%s: works with %s %d\n", name, versions.LevelLabel, level)
 		}
 	}
 	return v, nil
 }
 
 func (v *validation) print(cmd *cobra.Command) error {
-	if wantsJSON(cmd) {
-		return printJSON(cmd.OutOrStdout(), v)
+	if output.WantsJSON(cmd) {
+		return output.PrintJSON(cmd.OutOrStdout(), v)
 	}
 	for _, p := range v.Warnings {
 		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", policy.Problem(p))
@@ -145,4 +149,45 @@ func printWarnings(out io.Writer, name string, text []byte, set *policy.Set) err
 		}
 	}
 	return nil
+}
+
+// policyCounts holds the number of definitions in a policy set.
+type policyCounts struct {
+	Policies int
+	// Limits includes the limits of tiers and overrides.
+	Limits           int
+	Tiers, Overrides int
+}
+
+// countPolicies counts the definitions in set.
+func countPolicies(set *policy.Set) (c policyCounts) {
+	for _, p := range set.Definition().Policies {
+		c.Policies++
+		c.Tiers += len(p.Tiers)
+		c.Overrides += len(p.Overrides)
+		c.Limits += len(p.Limits)
+		for _, plans := range []map[string]policy.Plan{p.Tiers, p.Overrides} {
+			for _, plan := range plans {
+				c.Limits += len(plan.Limits)
+			}
+		}
+	}
+	return c
+}
+
+// String returns a summary such as "2 policies, 5 limits, 3 tiers, 1 override".
+func (c policyCounts) String() string {
+	return strings.Join([]string{
+		english.Count(c.Policies, "policy", "policies"), english.Count(c.Limits, "limit", "limits"),
+		english.Count(c.Tiers, "tier", "tiers"), english.Count(c.Overrides, "override", "overrides"),
+	}, ", ")
+}
+
+// unsupportedAt returns a problem for each field of set that the language level lacks.
+func unsupportedAt(level int, name string, set *policy.Set) (problems []policy.Problem) {
+	for _, w := range set.WordsAfter(level) {
+		text := fmt.Sprintf("%s is not supported before %s %d", w.Text, versions.LevelLabel, w.Level)
+		problems = append(problems, policy.Problem{File: name, Line: w.Line, Column: w.Column, Text: text})
+	}
+	return problems
 }

@@ -1,4 +1,4 @@
-package main
+package remote
 
 import (
 	"bytes"
@@ -15,13 +15,17 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 )
 
-// A client calls the HTTP API of a node.
-type client struct{ addr string }
+// A Client calls the HTTP API of a node.
+type Client struct {
+	// Addr is the value of --addr: HOST:PORT, or a URL.
+	Addr string
+}
 
 const (
-	askTimeout = 10 * time.Second
-	// slowAskTimeout is for requests in which the node itself waits for owners or searches its disk.
-	slowAskTimeout = 30 * time.Second
+	// Timeout bounds a request that the node answers without waiting.
+	Timeout = 10 * time.Second
+	// SlowTimeout is for requests in which the node itself waits for owners or searches its disk.
+	SlowTimeout = 30 * time.Second
 )
 
 // A temporaryError is the failure of a request that may succeed if it is repeated.
@@ -29,44 +33,50 @@ type temporaryError struct{ error }
 
 func (e temporaryError) Unwrap() error { return e.error }
 
-// maxResponseBytes bounds the size of a response body.
-const maxResponseBytes = 16 << 20
-
-// ask sends a request and decodes the response into out. The error selects the exit code: it is a
-// plain error if the node rejected the input, and a cli.Unknown otherwise.
-func (c client) ask(ctx context.Context, method, path string, in, out any) error {
-	return c.askWithin(ctx, askTimeout, method, path, in, out)
+// IsTemporary reports whether a request that has failed with err may succeed if it is repeated.
+func IsTemporary(err error) bool {
+	_, ok := errors.AsType[temporaryError](err)
+	return ok
 }
 
-// askWithin is like ask, with a custom timeout.
-func (c client) askWithin(ctx context.Context, timeout time.Duration, method, path string, in, out any) error {
+// MaxResponseBytes bounds the size of a response body.
+const MaxResponseBytes = 16 << 20
+
+// Ask sends a request and decodes the response into out. The error selects the exit code: it is a
+// plain error if the node rejected the input, and a cli.Unknown otherwise.
+func (c Client) Ask(ctx context.Context, method, path string, in, out any) error {
+	return c.AskWithin(ctx, Timeout, method, path, in, out)
+}
+
+// AskWithin is like Ask, with a custom timeout.
+func (c Client) AskWithin(ctx context.Context, timeout time.Duration, method, path string, in, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	res, err := c.send(ctx, method, path, in)
+	res, err := c.Send(ctx, method, path, in)
 	if err != nil {
 		return err
 	}
 	defer res.Body.Close()
-	text, err := io.ReadAll(io.LimitReader(res.Body, maxResponseBytes))
+	text, err := io.ReadAll(io.LimitReader(res.Body, MaxResponseBytes))
 	if err != nil {
-		return cli.Unknown(temporaryError{fmt.Errorf("read the response of %s: %w", c.addr, err)})
+		return cli.Unknown(temporaryError{fmt.Errorf("read the response of %s: %w", c.Addr, err)})
 	}
 	switch res.StatusCode {
 	case http.StatusOK:
 	case http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-		return temporaryError{responseError(c.addr, res.StatusCode, text)}
+		return temporaryError{ResponseError(c.Addr, res.StatusCode, text)}
 	default:
-		return responseError(c.addr, res.StatusCode, text)
+		return ResponseError(c.Addr, res.StatusCode, text)
 	}
 	if err := json.Unmarshal(text, out); err != nil {
-		return cli.Unknown(fmt.Errorf("%s is not a Drossel node: %w", c.addr, err))
+		return cli.Unknown(fmt.Errorf("%s is not a Drossel node: %w", c.Addr, err))
 	}
 	return nil
 }
 
-// send sends a request with in as its JSON body, unless that is nil.
-func (c client) send(ctx context.Context, method, path string, in any) (*http.Response, error) {
-	base := c.addr
+// Send sends a request with in as its JSON body, unless that is nil.
+func (c Client) Send(ctx context.Context, method, path string, in any) (*http.Response, error) {
+	base := c.Addr
 	if !strings.Contains(base, "://") {
 		base = connectionOf(ctx).scheme() + "://" + base
 	}
@@ -80,7 +90,7 @@ func (c client) send(ctx context.Context, method, path string, in any) (*http.Re
 	}
 	req, err := http.NewRequestWithContext(ctx, method, base+path, body)
 	if err != nil {
-		return nil, fmt.Errorf("--addr is %q, want HOST:PORT of a node's --http: %w", c.addr, err)
+		return nil, fmt.Errorf("--addr is %q, want HOST:PORT of a node's --http: %w", c.Addr, err)
 	}
 	if in != nil {
 		req.Header.Set("Content-Type", "application/json")
@@ -91,17 +101,17 @@ func (c client) send(ctx context.Context, method, path string, in any) (*http.Re
 		if errors.As(err, &u) {
 			err = u.Err
 		}
-		err = fmt.Errorf("no node answers at %s: %w (--addr is the --http address of a node)", c.addr, err)
+		err = fmt.Errorf("no node answers at %s: %w (--addr is the --http address of a node)", c.Addr, err)
 		return nil, cli.Unknown(temporaryError{err})
 	}
 	return res, nil
 }
 
-// errUnsupported is wrapped by the error for a route that the node does not have.
-var errUnsupported = errors.New("runs an older version that does not support this command")
+// ErrUnsupported is wrapped by the error for a route that the node does not have.
+var ErrUnsupported = errors.New("runs an older version that does not support this command")
 
-// responseError converts a node's error response to an error.
-func responseError(addr string, status int, text []byte) error {
+// ResponseError converts a node's error response to an error.
+func ResponseError(addr string, status int, text []byte) error {
 	var answer struct {
 		Error struct{ Code, Message string }
 	}
@@ -113,7 +123,7 @@ func responseError(addr string, status int, text []byte) error {
 			addr, status))
 	}
 	if status == http.StatusNotFound && strings.HasPrefix(answer.Error.Message, "no such path") {
-		return cli.Unknown(fmt.Errorf("the node at %s %w: upgrade it, or use another node", addr, errUnsupported))
+		return cli.Unknown(fmt.Errorf("the node at %s %w: upgrade it, or use another node", addr, ErrUnsupported))
 	}
 	err := errors.New(answer.Error.Message)
 	switch status {

@@ -1,4 +1,4 @@
-package main
+package remote
 
 import (
 	"cmp"
@@ -14,7 +14,13 @@ import (
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
-	"github.com/drossel-dev/drossel/transport/access"
+)
+
+// These equal access.Prefix and access.ReasonHeader, which released clients depend on. Importing that
+// package would add gRPC to this one.
+const (
+	tokenPrefix  = "drossel_"
+	reasonHeader = "X-Drossel-Reason"
 )
 
 // A connection holds the credentials and TLS settings with which a command calls nodes.
@@ -27,7 +33,7 @@ type connection struct {
 
 type connectionKey struct{}
 
-// addConnection adds the flags that setConnection reads.
+// addConnection adds the flags that SetConnection reads.
 func addConnection(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.String("token", "",
@@ -44,14 +50,14 @@ func addConnection(cmd *cobra.Command) {
 	cli.GroupFlags(cmd, "Connection flags", "addr", "token", "token-file", "tls-ca", "tls-server-name", "tls-cert",
 		"tls-key")
 
-	// Read-only commands accept --reason because earlier releases did. See addChangeFlags.
+	// Read-only commands accept --reason because earlier releases did. See AddChangeFlags.
 	flags.String("reason", "", "`TEXT` to record in the audit log as the reason for this change")
 	flags.Lookup("reason").Hidden = true
 }
 
-// setConnection builds a connection from the command's flags, and stores it in the command's
+// SetConnection builds a connection from the command's flags, and stores it in the command's
 // context.
-func setConnection(cmd *cobra.Command) error {
+func SetConnection(cmd *cobra.Command) error {
 	flags := cmd.Flags()
 	if flags.Lookup("token-file") == nil {
 		return nil
@@ -66,7 +72,7 @@ func setConnection(cmd *cobra.Command) error {
 		return errors.New("--reason must not contain control characters")
 	}
 	var tokenErr error
-	if name := text("token-file"); name != "" && (c.token == "" || given(cmd, "token-file")) {
+	if name := text("token-file"); name != "" && (c.token == "" || cli.Given(cmd, "token-file")) {
 		if c.token, tokenErr = cli.ReadToken(name); tokenErr != nil {
 			tokenErr = fmt.Errorf("--token-file: %w", tokenErr)
 		}
@@ -105,7 +111,7 @@ func clientTLS(ca, name, cert, key string) (*tls.Config, error) {
 	return config, nil
 }
 
-// connectionOf returns the connection that setConnection stored in ctx, or a default one.
+// connectionOf returns the connection that SetConnection stored in ctx, or a default one.
 func connectionOf(ctx context.Context) *connection {
 	if c, ok := ctx.Value(connectionKey{}).(*connection); ok {
 		return c
@@ -124,13 +130,13 @@ func (c *connection) scheme() string {
 // do sends a request with the access token and the reason.
 func (c *connection) do(req *http.Request) (*http.Response, error) {
 	switch {
-	case strings.HasPrefix(c.token, access.Prefix):
+	case strings.HasPrefix(c.token, tokenPrefix):
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	case c.token != "": // a token from --admin-token-file that another program has generated
 		req.Header.Set("X-Drossel-Token", c.token)
 	}
 	if c.reason != "" {
-		req.Header.Set(access.ReasonHeader, c.reason)
+		req.Header.Set(reasonHeader, c.reason)
 	}
 	return c.client.Do(req)
 }

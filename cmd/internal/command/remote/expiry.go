@@ -1,4 +1,4 @@
-package main
+package remote
 
 import (
 	"errors"
@@ -12,19 +12,19 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// expiryFlags are --for and --until, which make a change temporary.
-type expiryFlags struct{ duration, until string }
+// ExpiryFlags are --for and --until, which make a change temporary.
+type ExpiryFlags struct{ duration, until string }
 
-// add adds the flags to cmd. what completes their descriptions, such as "the override ends".
-func (f *expiryFlags) add(cmd *cobra.Command, what string) {
+// Add adds the flags to cmd. what completes their descriptions, such as "the override ends".
+func (f *ExpiryFlags) Add(cmd *cobra.Command, what string) {
 	cmd.Flags().StringVar(&f.duration, "for", "", "`DURATION` after which "+what+", such as 90m, 24h or 30d")
 	cmd.Flags().StringVar(&f.until, "until", "",
 		"`TIME` at which "+what+", such as 2030-01-31T18:00:00+01:00; a plain date means 00:00 UTC")
 }
 
-// value returns the expiry in RFC 3339, or "" if neither flag is given. An empty flag is an error,
+// Value returns the expiry in RFC 3339, or "" if neither flag is given. An empty flag is an error,
 // because an unset shell variable must not make a change permanent.
-func (f *expiryFlags) value(cmd *cobra.Command) (string, error) {
+func (f *ExpiryFlags) Value(cmd *cobra.Command) (string, error) {
 	switch hasFor, hasUntil := cmd.Flags().Changed("for"), cmd.Flags().Changed("until"); {
 	case hasFor && hasUntil:
 		return "", errors.New("--for conflicts with --until: remove one of them")
@@ -57,21 +57,4 @@ func parseLifetime(text string) (d time.Duration, err error) {
 		return total, nil
 	}
 	return 0, fmt.Errorf("--for is %.40q, want a positive duration such as 90m, 24h or 30d", text)
-}
-
-// expiryText formats an expiry in RFC 3339 for people. It returns any other text as it is.
-func expiryText(expiresAt string) string {
-	at, err := time.Parse(time.RFC3339, expiresAt)
-	if err != nil {
-		return printable(expiresAt)
-	}
-	return at.UTC().Format(time.DateTime) + " UTC"
-}
-
-// untilText returns the end of the message about a change, which names its expiry if it has one.
-func untilText(expiresAt string) string {
-	if expiresAt == "" {
-		return ""
-	}
-	return ", until " + expiryText(expiresAt)
 }

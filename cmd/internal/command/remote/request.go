@@ -1,7 +1,6 @@
-package main
+package remote
 
 import (
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -9,9 +8,9 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// attributesOf parses the NAME=VALUE values of --attr. The last value for a name wins. It returns
+// ParseAttributes parses the NAME=VALUE values of --attr. The last value for a name wins. It returns
 // nil if there are none.
-func attributesOf(flags []string) (map[string]string, error) {
+func ParseAttributes(flags []string) (map[string]string, error) {
 	var byName map[string]string
 	for _, a := range flags {
 		name, value, ok := strings.Cut(a, "=")
@@ -26,9 +25,9 @@ func attributesOf(flags []string) (map[string]string, error) {
 	return byName, nil
 }
 
-// amountsOf parses the values of a flag with amounts: UNIT=COUNT, or a COUNT of requests. It
+// ParseAmounts parses the values of a flag with amounts: UNIT=COUNT, or a COUNT of requests. It
 // returns nil if there are none.
-func amountsOf(flag string, values []string) (map[string]int64, error) {
+func ParseAmounts(flag string, values []string) (map[string]int64, error) {
 	var byUnit map[string]int64
 	for _, v := range values {
 		unit, count, found := strings.Cut(v, "=")
@@ -45,21 +44,4 @@ func amountsOf(flag string, values []string) (map[string]int64, error) {
 		byUnit[unit] = n
 	}
 	return byUnit, nil
-}
-
-// limitOf returns the inline limit that --limit and --burst describe, or nil.
-func limitOf(rate, burst string) (map[string]any, error) {
-	switch {
-	case rate == "" && burst != "":
-		return nil, errors.New("--burst needs --limit")
-	case rate == "":
-		return nil, nil
-	case burst == "":
-		return map[string]any{"rate": rate}, nil
-	}
-	n, err := policy.ParseCount(burst)
-	if err != nil {
-		return nil, fmt.Errorf("--burst: %w", err)
-	}
-	return map[string]any{"rate": rate, "burst": n}, nil
 }

@@ -1,4 +1,4 @@
-package main
+package usagecmd
 
 import (
 	"encoding/json"
@@ -13,11 +13,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/node"
 )
 
-func forgetKeyCommand() *cobra.Command {
+// ForgetKey returns the command "drossel forget-key".
+func ForgetKey() *cobra.Command {
 	var addr, attribute string
 	var dry, keep bool
 	cmd := &cobra.Command{
@@ -55,12 +58,13 @@ Exit codes: 0 all removed, 1 invalid key, 2 something was unreachable, so try ag
 				in["policy"], in["parts"] = args[0], args[1:]
 			}
 			var f node.ForgottenKeys
-			if err := (client{addr}).askWithin(
-				cmd.Context(), slowAskTimeout, http.MethodPost, "/v1/keys/forget", in, &f,
+			client := remote.Client{Addr: addr}
+			if err := client.AskWithin(
+				cmd.Context(), remote.SlowTimeout, http.MethodPost, "/v1/keys/forget", in, &f,
 			); err != nil {
 				return err
 			}
-			if wantsJSON(cmd) {
+			if output.WantsJSON(cmd) {
 				if err := json.NewEncoder(cmd.OutOrStdout()).Encode(f); err != nil {
 					return err
 				}
@@ -75,7 +79,7 @@ Exit codes: 0 all removed, 1 invalid key, 2 something was unreachable, so try ag
 	flags.BoolVar(&dry, "dry-run", false, "only print what would be removed")
 	flags.BoolVar(&keep, "keep-counts", false,
 		"keep the counters until the limits have refilled, so that the customer's limits do not reset")
-	addChangeFlags(cmd, &addr)
+	remote.AddChangeFlags(cmd, &addr)
 	return cmd
 }
 
@@ -89,33 +93,33 @@ func printForgotten(out io.Writer, f *node.ForgottenKeys, dry bool) {
 		if k.Error != "" {
 			continue
 		}
-		key := dash(strings.Join(k.Parts, " "))
+		key := output.Dash(strings.Join(k.Parts, " "))
 		if k.Limits {
 			limits++
-			printWrapped(out, "%s: the override for the key %s of policy %s\n", done, key, k.Policy)
+			output.PrintWrapped(out, "%s: the override for the key %s of policy %s\n", done, key, k.Policy)
 		}
 		if k.Credits {
-			printWrapped(out, "%s: the prepaid credits of the key %s of policy %s\n", done, key, k.Policy)
+			output.PrintWrapped(out, "%s: the prepaid credits of the key %s of policy %s\n", done, key, k.Policy)
 		}
 		if k.Counted {
-			printWrapped(out, "%s: the counters for the key %s of policy %s\n", done, key, k.Policy)
+			output.PrintWrapped(out, "%s: the counters for the key %s of policy %s\n", done, key, k.Policy)
 		}
 	}
 	if limits == 0 {
-		printWrapped(out, "no overrides found\n")
+		output.PrintWrapped(out, "no overrides found\n")
 	}
 	if f.Customer {
-		printWrapped(out, "%s: the customer record\n", done)
+		output.PrintWrapped(out, "%s: the customer record\n", done)
 	}
 	if f.History {
-		printWrapped(out, "%s: the usage history\n", done)
+		output.PrintWrapped(out, "%s: the usage history\n", done)
 	}
 	if f.APIKeys > 0 {
-		printWrapped(out, "%s: %s\n", done, english.Count(f.APIKeys, "API key", "API keys"))
+		output.PrintWrapped(out, "%s: %s\n", done, english.Count(f.APIKeys, "API key", "API keys"))
 	}
-	printWrapped(out, "%s: the key in %s\n", done, english.Count(f.Records, "audit record", "audit records"))
+	output.PrintWrapped(out, "%s: the key in %s\n", done, english.Count(f.Records, "audit record", "audit records"))
 	for _, what := range f.Stays {
-		printWrapped(out, "remains: %s\n", what)
+		output.PrintWrapped(out, "remains: %s\n", what)
 	}
 }
 
@@ -133,5 +137,6 @@ func eraseError(f *node.ForgottenKeys) error {
 	if lines == nil {
 		return nil
 	}
-	return cli.Unknown(errors.New("some data was unreachable, so try again later: " + printable(strings.Join(lines, "; "))))
+	return cli.Unknown(errors.New("some data was unreachable, so try again later: " +
+		output.Printable(strings.Join(lines, "; "))))
 }

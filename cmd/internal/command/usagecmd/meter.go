@@ -1,4 +1,4 @@
-package main
+package usagecmd
 
 import (
 	"encoding/json"
@@ -10,10 +10,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/node/meter"
 )
 
-func meterCommand() *cobra.Command {
+// Meter returns the command "drossel meter".
+func Meter() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "meter",
 		Short:   "Work with usage events",
@@ -38,7 +40,7 @@ Exit codes: 0 the totals are complete, 1 events are missing, lost or changed, 2 
 is unreadable.`,
 		Example:     "  drossel meter verify data/usage/events/*.jsonl --from 2026-11-01 --until 2026-12-01",
 		Args:        cobra.MinimumNArgs(1),
-		Annotations: map[string]string{exitIsDecision: ""},
+		Annotations: map[string]string{cli.ExitIsDecision: ""},
 		RunE: func(cmd *cobra.Command, paths []string) error {
 			var v meter.Verifier
 			if err := errors.Join(parseTimeFlag("from", from, &v.From), parseTimeFlag("until", until, &v.Until)); err != nil {
@@ -89,11 +91,12 @@ func printReport(out io.Writer, r *meter.Report, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(out).Encode(r)
 	}
-	t := newTable(wideOut{out}) // a bill must not lose the middle of a name or number
+	t := output.NewTable(output.WideWriter{Writer: out}) // a bill must not lose the middle of a name or number
 	fmt.Fprintln(t, "CUSTOMER\tPOLICY\tUNIT\tTOTAL\tESTIMATED\tOVERAGE")
 	for _, s := range r.Totals {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\n",
-			printable(s.Subject), printable(s.Policy), printable(s.Unit), s.Value, s.Estimated, s.Overage)
+			output.Printable(s.Subject), output.Printable(s.Policy), output.Printable(s.Unit), s.Value, s.Estimated,
+			s.Overage)
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -107,7 +110,7 @@ func printReport(out io.Writer, r *meter.Report, asJSON bool) error {
 	}
 	for _, e := range r.Gaps {
 		text = fmt.Appendf(text, "lost: at most %s %s of policy %s, between %s and %s\n",
-			printable(e.Data.AtMost), printable(e.Data.Unit), printable(e.Data.Policy),
+			output.Printable(e.Data.AtMost), output.Printable(e.Data.Unit), output.Printable(e.Data.Policy),
 			e.Time.Format(time.RFC3339), e.Data.Until.Format(time.RFC3339))
 	}
 	_, err := out.Write(text)

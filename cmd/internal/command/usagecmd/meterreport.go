@@ -1,4 +1,4 @@
-package main
+package usagecmd
 
 import (
 	"cmp"
@@ -18,6 +18,8 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/node/overview"
 )
 
@@ -39,7 +41,7 @@ Exit codes: 0 the totals are complete, 1 they are partial, 2 no report.`,
   drossel meter report chat --from 2027-01-01 --until 2027-02-01 --csv
   drossel meter report chat --unusual`,
 		Args:        cobra.ExactArgs(1),
-		Annotations: map[string]string{exitIsDecision: ""},
+		Annotations: map[string]string{cli.ExitIsDecision: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
 			query := url.Values{"policy": args, "by": {strings.Join(by, ",")}}
 			if unusual {
@@ -50,7 +52,7 @@ Exit codes: 0 the totals are complete, 1 they are partial, 2 no report.`,
 					query.Set(name, flag.Value.String())
 				}
 			}
-			r, err := fetchHistory(cmd.Context(), client{addr}, query)
+			r, err := fetchHistory(cmd.Context(), remote.Client{Addr: addr}, query)
 			switch out := cmd.OutOrStdout(); {
 			case err != nil:
 				return cli.Unknown(err)
@@ -61,16 +63,16 @@ Exit codes: 0 the totals are complete, 1 they are partial, 2 no report.`,
 			case asCSV:
 				err = printHistoryCSV(out, &r, by)
 			default:
-				err = printHistory(out, &r, by)
+				err = PrintHistory(out, &r, by)
 			}
 			if err != nil || r.Complete {
 				return err
 			}
-			printHistoryGaps(cmd.ErrOrStderr(), &r)
+			PrintHistoryGaps(cmd.ErrOrStderr(), &r)
 			return &cli.ExitError{Code: cli.ExitNo}
 		},
 	}
-	addAddr(cmd, &addr)
+	remote.AddAddrFlags(cmd, &addr)
 	flags := cmd.Flags()
 	flags.String("from", "", "first `DATE`, such as 2027-01-01 (default: the start of this month)")
 	flags.String("until", "", "`DATE` after the last day (default: the start of next month)")
@@ -84,20 +86,20 @@ Exit codes: 0 the totals are complete, 1 they are partial, 2 no report.`,
 	return cmd
 }
 
-// fetchHistory requests a report, which may exceed maxResponseBytes.
-func fetchHistory(ctx context.Context, c client, query url.Values) (r overview.UsageHistory, err error) {
-	ctx, cancel := context.WithTimeout(ctx, slowAskTimeout)
+// fetchHistory requests a report, which may exceed remote.MaxResponseBytes.
+func fetchHistory(ctx context.Context, c remote.Client, query url.Values) (r overview.UsageHistory, err error) {
+	ctx, cancel := context.WithTimeout(ctx, remote.SlowTimeout)
 	defer cancel()
-	res, err := c.send(ctx, http.MethodGet, "/v1/usage/history?"+query.Encode(), nil)
+	res, err := c.Send(ctx, http.MethodGet, "/v1/usage/history?"+query.Encode(), nil)
 	if err != nil {
 		return r, err
 	}
 	defer res.Body.Close()
 	if res.StatusCode != http.StatusOK {
-		text, _ := io.ReadAll(io.LimitReader(res.Body, maxResponseBytes)) // the status is reported in any case
-		return r, responseError(c.addr, res.StatusCode, text)
+		text, _ := io.ReadAll(io.LimitReader(res.Body, remote.MaxResponseBytes)) // the status is reported in any case
+		return r, remote.ResponseError(c.Addr, res.StatusCode, text)
 	}
-	err = json.NewDecoder(io.LimitReader(res.Body, 16*maxResponseBytes)).Decode(&r)
+	err = json.NewDecoder(io.LimitReader(res.Body, 16*remote.MaxResponseBytes)).Decode(&r)
 	if err == nil && r.Policy == "" {
 		err = errors.New("the response is not a report: check --addr")
 	}
@@ -110,7 +112,7 @@ func historyCells(r *overview.UsageHistory, by []string, escape func(string) str
 	units := slices.SortedFunc(maps.Keys(r.Total), func(a, b string) int { return cmp.Or(rank[a]-rank[b], cmp.Compare(a, b)) })
 	withAmounts := func(cells []string, usage map[string]string) []string {
 		for _, unit := range units {
-			cells = append(cells, printable(cmp.Or(usage[unit], "0")))
+			cells = append(cells, output.Printable(cmp.Or(usage[unit], "0")))
 		}
 		return cells
 	}
@@ -130,13 +132,14 @@ func historyCells(r *overview.UsageHistory, by []string, escape func(string) str
 	return append(lines, withAmounts(total, r.Total))
 }
 
-func printHistory(out io.Writer, r *overview.UsageHistory, by []string) error {
+// PrintHistory prints a usage report as a table. by names the fields that its rows are grouped by.
+func PrintHistory(out io.Writer, r *overview.UsageHistory, by []string) error {
 	if len(r.Rows) == 0 {
-		_, err := fmt.Fprintf(out, "no usage from %s until %s\n", printable(r.From), printable(r.Until))
+		_, err := fmt.Fprintf(out, "no usage from %s until %s\n", output.Printable(r.From), output.Printable(r.Until))
 		return err
 	}
-	lines := historyCells(r, by, func(text string) string { return dash(printable(text)) })
-	t := newTable(wideOut{out})
+	lines := historyCells(r, by, func(text string) string { return output.Dash(output.Printable(text)) })
+	t := output.NewTable(output.WideWriter{Writer: out})
 	fmt.Fprintln(t, strings.ToUpper(strings.Join(lines[0], "\t")))
 	for _, cells := range lines[1:] {
 		fmt.Fprintln(t, strings.Join(cells, "\t"))
@@ -175,11 +178,12 @@ func printUnusual(out io.Writer, r *overview.UsageHistory, asCSV bool) error {
 		return err
 	}
 	if len(r.Rows) == 0 {
-		_, err := fmt.Fprintf(out, "no unusual usage from %s until %s\n", printable(r.From), printable(r.Until))
+		_, err := fmt.Fprintf(out, "no unusual usage from %s until %s\n", output.Printable(r.From),
+			output.Printable(r.Until))
 		return err
 	}
-	t := newTable(wideOut{out})
-	fmt.Fprint(t, lines("DAY\tSUBJECT\tUNIT\tUSED\tUSUAL", "\t", printable))
+	t := output.NewTable(output.WideWriter{Writer: out})
+	fmt.Fprint(t, lines("DAY\tSUBJECT\tUNIT\tUSED\tUSUAL", "\t", output.Printable))
 	return t.Flush()
 }
 
@@ -188,15 +192,17 @@ var formulaStart = regexp.MustCompile(`(^|;)([\s\p{Z}"]*[-=+@＝＋－＠])`)
 
 // spreadsheetText returns a CSV field that spreadsheets do not evaluate.
 func spreadsheetText(text string) string {
-	text = formulaStart.ReplaceAllString(printable(text), "$1'$2")
+	text = formulaStart.ReplaceAllString(output.Printable(text), "$1'$2")
 	if strings.ContainsAny(text, `",;`) {
 		return `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
 	}
 	return text
 }
 
-func printHistoryGaps(out io.Writer, r *overview.UsageHistory) {
+// PrintHistoryGaps prints a line for each period in which a node's usage is missing from r.
+func PrintHistoryGaps(out io.Writer, r *overview.UsageHistory) {
 	for _, g := range r.Missing {
-		fmt.Fprintln(out, printable(fmt.Sprintf("incomplete: node %s, from %s until %s: %s", g.Node, g.From, g.Until, g.Reason)))
+		text := fmt.Sprintf("incomplete: node %s, from %s until %s: %s", g.Node, g.From, g.Until, g.Reason)
+		fmt.Fprintln(out, output.Printable(text))
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package usagecmd
 
 import (
 	"context"
@@ -13,10 +13,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/node"
 )
 
-func resetCommand() *cobra.Command {
+// Reset returns the command "drossel reset".
+func Reset() *cobra.Command {
 	var addr, name string
 	var attributes []string
 	var inline bool
@@ -34,7 +37,7 @@ Exit codes: 0 the usage was cleared, 1 the key had none or the input is invalid,
   drossel reset login --attr ip=192.0.2.7`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			byName, err := attributesOf(attributes)
+			byName, err := remote.ParseAttributes(attributes)
 			if err != nil {
 				return err
 			}
@@ -43,27 +46,27 @@ Exit codes: 0 the usage was cleared, 1 the key had none or the input is invalid,
 				in["parts"] = args[1:]
 			}
 			var res policy.ResetResult
-			c := client{addr}
-			err = c.askWithin(cmd.Context(), slowAskTimeout, http.MethodPost, "/v1/reset", in, &res)
-			if c.isInlineName(cmd.Context(), err, args) {
+			c := remote.Client{Addr: addr}
+			err = c.AskWithin(cmd.Context(), remote.SlowTimeout, http.MethodPost, "/v1/reset", in, &res)
+			if isInlineName(cmd.Context(), c, err, args) {
 				in["inline"] = true
-				err = c.askWithin(cmd.Context(), slowAskTimeout, http.MethodPost, "/v1/reset", in, &res)
+				err = c.AskWithin(cmd.Context(), remote.SlowTimeout, http.MethodPost, "/v1/reset", in, &res)
 			}
 			if err != nil {
 				return err
 			}
 			switch out := cmd.OutOrStdout(); {
-			case wantsJSON(cmd):
+			case output.WantsJSON(cmd):
 				err = json.NewEncoder(out).Encode(res)
 			case res.Cleared && name != "":
-				printWrapped(out, "reset: the key's usage of limit %s of policy %s\n", name, args[0])
+				output.PrintWrapped(out, "reset: the key's usage of limit %s of policy %s\n", name, args[0])
 			case res.Cleared:
-				printWrapped(out, "reset: the key's usage of policy %s\n", args[0])
+				output.PrintWrapped(out, "reset: the key's usage of policy %s\n", args[0])
 			}
 			if err != nil {
 				return err
 			}
-			keptCredits := name == "" && !inline && c.hasSpentCredits(cmd.Context(), args, attributes)
+			keptCredits := name == "" && !inline && hasSpentCredits(cmd.Context(), c, args, attributes)
 			switch {
 			case keptCredits && res.Cleared:
 				fmt.Fprintln(cmd.ErrOrStderr(), "drossel: note: "+keepsCredits)
@@ -80,17 +83,17 @@ Exit codes: 0 the usage was cleared, 1 the key had none or the input is invalid,
 	flags.StringVar(&name, "name", "", "reset only the `LIMIT` with this name (default: all)")
 	flags.StringArrayVar(&attributes, "attr", nil, "request attribute, as `NAME=VALUE`; may be repeated")
 	flags.BoolVar(&inline, "inline", false, "the key's checks carry their own limit, so POLICY need not exist")
-	addChangeFlags(cmd, &addr)
+	remote.AddChangeFlags(cmd, &addr)
 	return cmd
 }
 
 const keepsCredits = "a reset keeps credits: to raise the key's balance, run drossel credit add"
 
 // hasSpentCredits reports whether the key that args and attributes name is known to have used credits.
-func (c client) hasSpentCredits(ctx context.Context, args, attributes []string) bool {
+func hasSpentCredits(ctx context.Context, c remote.Client, args, attributes []string) bool {
 	var usage node.KeyUsage
 	query := url.Values{"policy": args[:1], "key": args[1:], "attr": attributes}
-	if c.ask(ctx, http.MethodGet, "/v1/usage?"+query.Encode(), nil, &usage) != nil {
+	if c.Ask(ctx, http.MethodGet, "/v1/usage?"+query.Encode(), nil, &usage) != nil {
 		return false
 	}
 	return slices.ContainsFunc(usage.Limits, func(l node.LimitUsage) bool {
@@ -100,10 +103,10 @@ func (c client) hasSpentCredits(ctx context.Context, args, attributes []string) 
 }
 
 // isInlineName reports whether a reset has failed with err because args name a rate in code, and no policy.
-func (c client) isInlineName(ctx context.Context, err error, args []string) bool {
+func isInlineName(ctx context.Context, c remote.Client, err error, args []string) bool {
 	if err == nil || !strings.Contains(err.Error(), policy.ErrUnknownPolicy.Error()) {
 		return false
 	}
 	query := url.Values{"policy": args[:1], "key": args[1:]}
-	return c.ask(ctx, http.MethodGet, "/v1/usage?"+query.Encode(), nil, new(struct{})) == nil
+	return c.Ask(ctx, http.MethodGet, "/v1/usage?"+query.Encode(), nil, new(struct{})) == nil
 }

@@ -1,4 +1,4 @@
-package main
+package usagecmd
 
 import (
 	"encoding/json"
@@ -11,10 +11,13 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
+	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/node"
 )
 
-func usageCommand() *cobra.Command {
+// Usage returns the command "drossel usage".
+func Usage() *cobra.Command {
 	var addr string
 	var attributes []string
 	var asJSON bool
@@ -31,36 +34,38 @@ drossel meter verify instead.`,
 		Example: "  drossel usage spend acme --attr tier=pro --attr billing_day=17",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if _, err := attributesOf(attributes); err != nil {
+			if _, err := remote.ParseAttributes(attributes); err != nil {
 				return err
 			}
 			var u node.KeyUsage
 			query := url.Values{"policy": args[:1], "key": args[1:], "attr": attributes}
-			if err := (client{addr}).ask(cmd.Context(), http.MethodGet, "/v1/usage?"+query.Encode(), nil, &u); err != nil {
+			client := remote.Client{Addr: addr}
+			if err := client.Ask(cmd.Context(), http.MethodGet, "/v1/usage?"+query.Encode(), nil, &u); err != nil {
 				return err
 			}
 			if asJSON {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(u)
 			}
-			err := printUsage(tableOut(cmd), u)
+			err := PrintUsage(output.TableWriter(cmd), u)
 			if !u.OverrideExpiresAt.IsZero() {
 				fmt.Fprintf(cmd.OutOrStdout(), "note: the key has a temporary override until %s UTC\n",
 					u.OverrideExpiresAt.UTC().Format(time.DateTime))
 			}
 			for _, text := range slices.Concat(u.Assumptions, u.Warnings) {
-				fmt.Fprintln(cmd.OutOrStdout(), "note:", printable(text))
+				fmt.Fprintln(cmd.OutOrStdout(), "note:", output.Printable(text))
 			}
 			return err
 		},
 	}
-	addAddr(cmd, &addr)
-	addWide(cmd)
+	remote.AddAddrFlags(cmd, &addr)
+	output.AddWideFlag(cmd)
 	cmd.Flags().StringArrayVar(&attributes, "attr", nil, "request attribute, as `NAME=VALUE`; may be repeated")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
 	return cmd
 }
 
-func printUsage(out io.Writer, u node.KeyUsage) error {
+// PrintUsage prints what a key has used of each of its limits.
+func PrintUsage(out io.Writer, u node.KeyUsage) error {
 	limits := slices.Clone(u.Limits)
 	for _, l := range u.ShadowLimits {
 		l.Name += " (shadow)"
@@ -75,7 +80,7 @@ func printUsage(out io.Writer, u node.KeyUsage) error {
 		_, err := fmt.Fprintln(out, "this key is unlimited, so its usage is not counted; concurrency limits are not shown")
 		return err
 	}
-	t := newTable(out)
+	t := output.NewTable(out)
 	fmt.Fprintln(t, "LIMIT\tUNIT\tUSED\tINCLUDED\tOVERAGE\tRENEWS")
 	for _, l := range limits {
 		overage, renews := "-", "-"

@@ -1,4 +1,4 @@
-package main
+package versions
 
 import (
 	"fmt"
@@ -11,8 +11,8 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 )
 
-// languageLevel is the label under which drossel version prints the number that --for takes.
-const languageLevel = "policy language level"
+// LevelLabel is the label under which drossel version prints the number that --for takes.
+const LevelLabel = "policy language level"
 
 // releases lists the language level of each release. It must have every commit in test/release.
 var releases = []struct {
@@ -29,15 +29,15 @@ var releases = []struct {
 }
 
 var (
-	levelPattern = regexp.MustCompile(languageLevel + ` (\d{1,6})`)
+	levelPattern = regexp.MustCompile(LevelLabel + ` (\d{1,6})`)
 	commit       = regexp.MustCompile(`\b[0-9a-f]{7,40}\b`)
 	// oldVersionPattern matches the output of drossel version from before there were levels.
 	oldVersionPattern = regexp.MustCompile(`^drossel .*, frames \d+ to \d+$`)
 )
 
-// levelFor returns the language level of a version, which is given as the output of drossel
+// LevelFor returns the language level of a version, which is given as the output of drossel
 // version, as the name or commit of a release, or as the level itself.
-func levelFor(version string) (level int, err error) {
+func LevelFor(version string) (level int, err error) {
 	version = strings.TrimSpace(version)
 	known := false
 	if match := levelPattern.FindStringSubmatch(version); match != nil {
@@ -63,7 +63,7 @@ func levelFor(version string) (level int, err error) {
 
 // levelOfRelease returns the level of the release that text names, or whose commit hash appears in it.
 func levelOfRelease(text string) (level int, known bool) {
-	if text == currentRelease {
+	if text == Current {
 		return policy.LanguageLevel(), true
 	}
 	hashes := commit.FindAllString(text, -1)
@@ -74,13 +74,4 @@ func levelOfRelease(text string) (level int, known bool) {
 		}
 	}
 	return 0, false
-}
-
-// unsupportedAt returns a problem for each field of set that the language level lacks.
-func unsupportedAt(level int, name string, set *policy.Set) (problems []policy.Problem) {
-	for _, w := range set.WordsAfter(level) {
-		text := fmt.Sprintf("%s is not supported before %s %d", w.Text, languageLevel, w.Level)
-		problems = append(problems, policy.Problem{File: name, Line: w.Line, Column: w.Column, Text: text})
-	}
-	return problems
 }

@@ -1,0 +1,9 @@
+package clustercmd
+
+import (
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
+	"github.com/drossel-dev/drossel/cmd/internal/command/monitorcmd"
+)
+
+// drossel has the commands that the tests of this package run.
+var drossel = commandtest.With(State, monitorcmd.Status)
