@@ -107,6 +107,14 @@ race_mode() { if [ "$mode" = --all ]; then echo full; fi; }
 
 background_race() { echo "$(race_mode) ${race_flags[*]} -cpu 1 ./test/sim"; }
 
+# race_packages prints the concurrent packages, and those of the command line, whose tests start nodes indirectly.
+race_packages() {
+	{
+		packages_with Test | except ./test/e2e ./test/sim $sequential | with_text "$concurrent" '*.go'
+		directories ./cmd/internal/command/... | with_text '^func Test' '*_test.go'
+	} | sort -u
+}
+
 stage_race() {
 	relax_gc
 	step "the tests of concurrent code, with the race detector"
@@ -114,7 +122,7 @@ stage_race() {
 	has_race_detector || missing_prerequisite "the race detector: install a C compiler (Debian: gcc)"
 	export DROSSEL_TEST_MODE
 	DROSSEL_TEST_MODE=$(race_mode)
-	race -timeout 1h -- $(packages_with Test | except ./test/e2e ./test/sim $sequential | with_text "$concurrent" '*.go')
+	race -timeout 1h -- $(race_packages)
 }
 
 background_long() { printf "${mode#--} %s\n" $deferrable; }
