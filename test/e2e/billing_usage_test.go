@@ -19,13 +19,6 @@ import (
 	"github.com/drossel-dev/drossel/test/receiver"
 )
 
-const usagePolicies = `version: 1
-units: [tokens]
-policies:
-  api:   {key: [user], limits: [{rate: 1000/s}], usage: true}
-  exact: {key: [user], limits: [{quota: 1M/year}], usage: {exact: true}}
-`
-
 // TestBilledAsAdmitted restarts three nodes one by one while they lend each other tokens, and while their receiver fails now and then.
 func TestBilledAsAdmitted(t *testing.T) {
 	machine.Heavy(t)
@@ -79,14 +72,6 @@ func TestBilledAsAdmitted(t *testing.T) {
 		billed, changed := to.Totals()
 		return changed == nil && maps.EqualFunc(billed, admitted, func(b string, a int) bool { return b == fmt.Sprint(a) })
 	})
-}
-
-// verified ends a daemon, and verifies the files that it has written.
-func verified(t *testing.T, d *daemon, dir string) result {
-	t.Helper()
-	d.terminate(t)
-	files, _ := filepath.Glob(filepath.Join(dir, "events", "*.jsonl"))
-	return run(t, append([]string{"meter", "verify", "--json"}, files...)...)
 }
 
 func TestUsageAfterKill(t *testing.T) {
@@ -198,16 +183,4 @@ func TestDryRunsDoNotMeter(t *testing.T) {
 	limits := file(t, "limits.yaml", "{version: 1, policies: {api: {key: [ip], limits: [{rate: 2/h}], usage: {exact: true}}}}")
 	log := file(t, "access.log", strings.Repeat(`192.0.2.1 - - [01/Mar/2026:09:00:03 +0000] "GET / HTTP/1.1" 200 5`+"\n", 3))
 	run(t, "replay", log, "--policy", limits, "--json").wants(t, 0, `"admitted":2`)
-}
-
-// smallDisk returns a directory on a disk of one megabyte.
-func smallDisk(t *testing.T) string {
-	t.Helper()
-	dir := t.TempDir()
-	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", "size=1m", "drossel-test", dir).CombinedOutput(); err != nil {
-		t.Logf("mount: %v: %s", err, out)
-		machine.Lacks(t, "the right to mount a small disk", "run as root on Linux")
-	}
-	t.Cleanup(func() { exec.Command("umount", "-l", dir).Run() })
-	return dir
 }

@@ -2,42 +2,9 @@ package e2e
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 )
-
-const goExamplesDir = "node/limit/examples"
-
-// frameworks says where the web frameworks are installed. The zero value has the pinned versions.
-type frameworks struct{ nodeDir, pythonEnv, goModule string }
-
-func (f frameworks) node(t *testing.T, args ...string) *exec.Cmd {
-	if f.nodeDir == "" {
-		f.nodeDir = nodeClient(t)
-	}
-	return nodeTool(t, f.nodeDir, append([]string{"node"}, args...)...)
-}
-
-func (f frameworks) python(t *testing.T, args ...string) *exec.Cmd {
-	cmd := pythonTool(t, args...)
-	if f.pythonEnv != "" {
-		cmd.Path = filepath.Join(f.pythonEnv, "bin", "python")
-		cmd.Args[0] = cmd.Path
-	}
-	return cmd
-}
-
-// buildGo builds a program of the examples' module, with the tag that test/run uses for it.
-func (f frameworks) buildGo(t *testing.T, pkg string) string {
-	t.Helper()
-	if f.goModule == "" {
-		f.goModule = filepath.Join(repo(t), goExamplesDir)
-	}
-	program := filepath.Join(t.TempDir(), "program")
-	runNodeTool(t, f.goModule, "go", "build", "-tags", "nomsgpack", "-buildvcs=false", "-ldflags=-s", "-o", program, pkg)
-	return program
-}
 
 // TestNewestFrameworks runs both tables with the versions that a new user installs.
 func TestNewestFrameworks(t *testing.T) {

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"bufio"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -18,44 +17,7 @@ import (
 	"github.com/drossel-dev/drossel/transport/api"
 )
 
-// holderVariable has the test program be a client with leases, of the endpoints that it names.
-const holderVariable = "E2E_LEASE_HOLDER"
-
 const stock, stockPolicy = 4000, "{version: 1, policies: {api: {key: [user], limits: [{rate: 1/h, burst: 4000}]}}}"
-
-func leasingClient(endpoints ...string) api.ClientConfig {
-	return api.ClientConfig{Endpoints: endpoints, Leases: true, Deadline: patience, Fallback: api.FallbackError}
-}
-
-// takeUntil checks a key every millisecond until it is denied, or until the client has decided a check itself.
-func takeUntil(c *api.Client, key string, leased bool) (admitted int, err error) {
-	for before := c.Stats().ByLease; !leased || c.Stats().ByLease == before; admitted++ {
-		if d, err := c.Check(context.Background(), policy.Request{Policy: "api", Key: key}); !d.Allowed {
-			return admitted, err
-		}
-		if leased {
-			<-time.After(time.Millisecond)
-		}
-	}
-	return admitted, nil
-}
-
-// holdLeases takes from each key that it reads until it has a lease, and prints how much that was.
-func holdLeases(endpoints string) error {
-	c, err := api.Dial(leasingClient(strings.Fields(endpoints)...))
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	for keys := bufio.NewScanner(os.Stdin); keys.Scan(); {
-		admitted, err := takeUntil(c, keys.Text(), true)
-		if err != nil {
-			return err
-		}
-		fmt.Println(admitted)
-	}
-	return nil
-}
 
 func startHolder(t *testing.T, endpoints ...string) (p *os.Process, take func(key string) int) {
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
@@ -131,16 +93,6 @@ func TestClientLeasesEndWithToken(t *testing.T) {
 	if n, err := takeUntil(c, "ann", false); err == nil || n > stock/4 {
 		t.Errorf("%d were admitted without a token, and then: %v", n, err)
 	}
-}
-
-func dialLeasing(t *testing.T, endpoints ...string) *api.Client {
-	t.Helper()
-	c, err := api.Dial(leasingClient(endpoints...))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { c.Close() })
-	return c
 }
 
 // TestClientIsCutOff: a client whose connection goes silent stops admitting within a second, and none too many are admitted.

@@ -1,61 +1,18 @@
 package e2e
 
 import (
-	"bufio"
-	"cmp"
 	"encoding/pem"
 	"io"
 	"log"
 	"maps"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/drossel-dev/drossel/test/machine"
 )
-
-const nodeClientDir = "transport/clients/node"
-
-var buildNodeClient sync.Once
-
-// nodeClient returns the directory of the Node.js client, built and with its development
-// dependencies. test/run --full prepares a copy, and names it in DROSSEL_TEST_NODE_CLIENT.
-func nodeClient(t *testing.T) string {
-	t.Helper()
-	machine.Program(t, "npm")
-	prepared := os.Getenv("DROSSEL_TEST_NODE_CLIENT")
-	dir := cmp.Or(prepared, filepath.Join(repo(t), nodeClientDir))
-	if _, err := os.Stat(filepath.Join(dir, "node_modules")); err != nil {
-		machine.Lacks(t, "the Node.js client's development dependencies", "run npm ci in "+nodeClientDir)
-	}
-	if prepared == "" {
-		buildNodeClient.Do(func() { runNodeTool(t, dir, "npm", "run", "build") })
-	}
-	return dir
-}
-
-// nodeTool returns a command whose environment keeps npm and Next.js from making needless requests.
-func nodeTool(t *testing.T, dir string, argv ...string) *exec.Cmd {
-	machine.TrackSource()
-	cmd := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
-	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "npm_config_prefer_offline=true", "npm_config_audit=false", "npm_config_fund=false",
-		"npm_config_update_notifier=false", "NEXT_TELEMETRY_DISABLED=1")
-	return cmd
-}
-
-func runNodeTool(t *testing.T, dir string, argv ...string) {
-	t.Helper()
-	if out, err := nodeTool(t, dir, argv...).CombinedOutput(); err != nil {
-		t.Fatalf("%q: %v\n%s", argv, err, out)
-	}
-}
 
 func TestNodeClient(t *testing.T) {
 	machine.Heavy(t)
@@ -126,48 +83,6 @@ func TestNodeQuickStart(t *testing.T) {
 	}
 }
 
-// installNodeProject copies a project from the client's directory "test", and installs its
-// dependencies and the client.
-func installNodeProject(t *testing.T, name string) string {
-	t.Helper()
-	return installNodeProjectFrom(t, filepath.Join(nodeClient(t), "test", name))
-}
-
-func installNodeProjectFrom(t *testing.T, source string) string {
-	t.Helper()
-	client, dir := nodeClient(t), t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS(source)); err != nil {
-		t.Fatal(err)
-	}
-	runNodeTool(t, client, "npm", "pack", "--ignore-scripts", "--pack-destination", dir)
-	runNodeTool(t, dir, "npm", "ci", "--ignore-scripts")
-	runNodeTool(t, dir, "npm", "install", "--ignore-scripts", "--no-save", "./drossel-0.0.0.tgz")
-	return dir
-}
-
-// startNodeApp starts a server, and returns the first URL that it prints.
-func startNodeApp(t *testing.T, cmd *exec.Cmd) string {
-	t.Helper()
-	cmd.Stderr = t.Output()
-	machine.EndWithTests(cmd)
-	out, err := cmd.StdoutPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { cmd.Wait() }) // the test's context has killed it
-	for lines := bufio.NewScanner(out); lines.Scan(); {
-		if url := regexp.MustCompile(`http://127\.0\.0\.1:\d+`).FindString(lines.Text()); url != "" {
-			go io.Copy(io.Discard, out)
-			return url
-		}
-	}
-	t.Fatalf("%q has ended without a URL", cmd.Args)
-	return ""
-}
-
 // TestNodeClientInNext limits a route handler in each runtime of Next.js, and one behind its proxy.
 func TestNodeClientInNext(t *testing.T) {
 	takesLong(t)
@@ -213,20 +128,6 @@ func TestNodeClientInWorkerd(t *testing.T) {
 			t.Errorf("request %d: status %d, want %d", i+1, status, want)
 		}
 	}
-}
-
-// nodeTestAtDaemon runs a command with the URL of a new daemon in LIMITER_URL.
-func nodeTestAtDaemon(t *testing.T, dir string, argv ...string) {
-	t.Helper()
-	runNodeTool(t, dir, append([]string{"env", startNodeTestDaemon(t, nodeClient(t))}, argv...)...)
-}
-
-// startNodeTestDaemon starts a daemon for the tests in a client's directory, and returns "LIMITER_URL=...".
-func startNodeTestDaemon(t *testing.T, client string) string {
-	t.Helper()
-	d := startSwift(t, append(patient, "--policy", filepath.Join(client, "test/daemon/limits.yaml"),
-		"--data-dir", t.TempDir(), "--usage-interval", "1s")...)
-	return "LIMITER_URL=http://" + d.http
 }
 
 // TestNodeBackend covers Admin, API keys and rates in code.

@@ -1,37 +1,12 @@
 package e2e
 
 import (
-	"cmp"
 	"fmt"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/drossel-dev/drossel/test/machine"
 )
-
-const pythonClientDir = "transport/clients/python"
-
-// pythonEnv returns the directory of the environment with the Python client's development
-// dependencies. test/run --full creates one, and names it in DROSSEL_TEST_PYTHON_ENV.
-func pythonEnv(t *testing.T) string {
-	t.Helper()
-	dir := cmp.Or(os.Getenv("DROSSEL_TEST_PYTHON_ENV"), filepath.Join(repo(t), pythonClientDir, ".venv"))
-	if _, err := os.Stat(filepath.Join(dir, "bin", "python")); err != nil {
-		machine.Lacks(t, "the Python client's development dependencies", "see "+pythonClientDir+"/README.md")
-	}
-	return dir
-}
-
-// pythonTool returns a command that runs Python in the client's directory, and imports the client from there.
-func pythonTool(t *testing.T, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(t.Context(), filepath.Join(pythonEnv(t), "bin", "python"), args...)
-	cmd.Dir = filepath.Join(repo(t), pythonClientDir)
-	cmd.Env = append(os.Environ(), "PYTHONPATH=src", "PYTHONDONTWRITEBYTECODE=1", "DROSSEL_TEST_DAEMON="+swift())
-	return cmd
-}
 
 func TestPythonClient(t *testing.T) {
 	machine.Heavy(t)

@@ -98,12 +98,3 @@ func runRouteCases(t *testing.T, app *exec.Cmd) {
 		}
 	}
 }
-
-func statusOf(t *testing.T, url string, header map[string]string) int {
-	t.Helper()
-	res, _, err := getApp(t.Context(), url, header)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return res.StatusCode
-}

@@ -1,11 +1,9 @@
 package e2e
 
 import (
-	"bytes"
 	"encoding/json"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -20,19 +18,6 @@ policies:
   api: {when: {domain: absent}, key: [user], limits: [{rate: 5/h}]}
   edge: {when: {domain: edge, descriptor: user}, key: [user], limits: [{rate: 3/h, algorithm: fixed_window}]}
 `
-
-// call runs a program and returns what it prints, and its exit code.
-func call(t *testing.T, in string, program string, args ...string) (out string, code int) {
-	t.Helper()
-	machine.TrackSource()
-	cmd := exec.CommandContext(t.Context(), program, args...)
-	var said bytes.Buffer
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(in), &said, &said
-	if err := cmd.Run(); err != nil && cmd.ProcessState == nil {
-		t.Fatalf("%s: %v", program, err)
-	}
-	return said.String(), cmd.ProcessState.ExitCode()
-}
 
 // TestProgramsOfThirdParties runs third-party clients, which implement the protocols independently, against a
 // cluster of three. Building them takes minutes, so it requires -long.

@@ -1,63 +1,11 @@
 package e2e
 
 import (
-	"net"
 	"slices"
 	"testing"
 
 	"github.com/drossel-dev/drossel/test/machine"
 )
-
-// mute is a seed that takes connections and says nothing.
-type mute struct {
-	tcp   net.Listener
-	udp   net.PacketConn
-	conns chan net.Conn
-}
-
-// newMute listens on a free port that is free for TCP and UDP.
-func newMute(t *testing.T) *mute {
-	t.Helper()
-	m := &mute{conns: make(chan net.Conn, 64)}
-	waitFor(t, "a port that is free for TCP and UDP", func() bool {
-		var err error
-		if m.tcp, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
-			t.Fatal(err)
-		}
-		if m.udp, err = net.ListenPacket("udp", m.tcp.Addr().String()); err != nil {
-			m.tcp.Close()
-			return false
-		}
-		return true
-	})
-	go func() { // ends when the listener is closed
-		defer close(m.conns)
-		for {
-			c, err := m.tcp.Accept()
-			if err != nil {
-				return
-			}
-			select {
-			case m.conns <- c:
-			default:
-				c.Close()
-			}
-		}
-	}()
-	t.Cleanup(m.close)
-	return m
-}
-
-func (m *mute) addr() string { return m.tcp.Addr().String() }
-
-// close frees the port.
-func (m *mute) close() {
-	m.tcp.Close()
-	m.udp.Close()
-	for c := range m.conns {
-		c.Close()
-	}
-}
 
 // TestDeadSeeds starts daemons whose seeds don't answer: one hangs up at once, another never does. Each becomes ready
 // as a guest of nobody, says why, and serves by its share, which is all.

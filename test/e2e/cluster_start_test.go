@@ -2,41 +2,10 @@ package e2e
 
 import (
 	"fmt"
-	"net"
-	"os"
-	"runtime"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
 )
-
-// assignedAddresses has the results of freeAddress. The kernel offers a port again until a daemon listens there.
-var assignedAddresses sync.Map
-
-// freeAddress returns an address that stays free for TCP and UDP: nothing else uses its ip.
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	ip := "127.0.0.1" // other systems have only this one, where another process may take the port
-	if runtime.GOOS == "linux" {
-		pid := os.Getpid()
-		ip = fmt.Sprintf("127.%d.%d.%d", 1+pid>>15&0x7f, pid>>8&0x7f, pid&0xff)
-		// A child that is forked meanwhile would keep the listener open until its exec, and then reset its connections.
-		syscall.ForkLock.RLock()
-		defer syscall.ForkLock.RUnlock()
-	}
-	for {
-		l, err := net.Listen("tcp", ip+":0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer l.Close() // so that the next attempt gets another port
-		if _, assigned := assignedAddresses.LoadOrStore(l.Addr().String(), true); !assigned {
-			return l.Addr().String()
-		}
-	}
-}
 
 // TestStartTogether starts three new nodes at the same moment, each with all three as its seeds, as a stateful set does.
 // They found one cluster, whether they are told how many they are or not.

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
@@ -76,35 +75,6 @@ func testCallsBetweenReleases(t *testing.T, from origin) {
 	old.daemon = previous.start(t, append(args, "--name", "old2", "--join", this.gossip)...)
 	agreed(t, old.daemon, this.daemon)
 	handOver(this, old)
-}
-
-// A mixedNode is a daemon with the command-line client of the same version.
-type mixedNode struct {
-	*daemon
-	cli command
-}
-
-// run runs a command against the node.
-func (n mixedNode) run(t *testing.T, args ...string) result {
-	t.Helper()
-	return n.cli.run(t, append(args, "--addr", n.http)...)
-}
-
-// decode runs a command with --json against the node, and decodes its output into out.
-func (n mixedNode) decode(t *testing.T, out any, args ...string) {
-	t.Helper()
-	r := n.run(t, append(args, "--json")...)
-	if err := json.Unmarshal([]byte(r.stdout), out); err != nil {
-		t.Fatalf("drossel %q at %s: %v: %s%s", args, n.name, err, r.stdout, r.stderr)
-	}
-}
-
-// auditOf returns the audit records of the cluster as sorted lines of JSON. There must be some.
-func auditOf(t *testing.T, n mixedNode) []string {
-	t.Helper()
-	r := n.run(t, "audit", "--json")
-	r.wants(t, 0, `"action":`)
-	return slices.Sorted(strings.Lines(r.stdout))
 }
 
 // A mixedPair is two nodes of different versions. Commands go to caller, which has to call peer.

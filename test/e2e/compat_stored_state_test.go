@@ -10,32 +10,6 @@ import (
 	"github.com/drossel-dev/drossel/test/release"
 )
 
-// export writes a backup of a stopped node's data directory, and returns its name.
-func (c command) export(t *testing.T, dir string) string {
-	t.Helper()
-	backup := filepath.Join(t.TempDir(), "backup")
-	c.run(t, "state", "export", dir, backup).wants(t, 0)
-	return backup
-}
-
-// restore imports backups into a new data directory, and returns its name.
-func (c command) restore(t *testing.T, backups ...string) string {
-	t.Helper()
-	dir := t.TempDir()
-	c.run(t, slices.Concat([]string{"state", "import"}, backups, []string{dir})...).wants(t, 0)
-	return dir
-}
-
-// stopAll stops daemons gracefully, one after the other.
-func stopAll(t *testing.T, daemons ...*daemon) {
-	t.Helper()
-	for _, d := range daemons {
-		if code, _ := d.terminate(t); code != 0 {
-			t.Errorf("%s: exit code %d after SIGTERM, want 0", d.name, code)
-		}
-	}
-}
-
 // TestDataOfReleases stops a cluster of each release, and starts this version on its data directories and
 // on its backups. The names of the nodes, the policy revisions, the overrides and the usage are all kept.
 func TestDataOfReleases(t *testing.T) {
@@ -164,14 +138,4 @@ func (s *releasedState) verify(t *testing.T, d *daemon) {
 	if line := d.line("level=ERROR"); line != "" {
 		t.Error(line)
 	}
-}
-
-// checkAtOwner repeats a check until no fallback decides it.
-func (w *web) checkAtOwner(t *testing.T, d *daemon, in object) (a answer) {
-	t.Helper()
-	waitFor(t, fmt.Sprint("an owner to decide ", in), func() bool {
-		a = w.check(t, d, in)
-		return !a.Degraded
-	})
-	return a
 }

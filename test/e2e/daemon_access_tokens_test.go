@@ -3,7 +3,6 @@ package e2e
 import (
 	"bytes"
 	"io/fs"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -15,12 +14,6 @@ import (
 	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/api"
 )
-
-// offLoopback returns an address of this machine by which programs on it reach a node that listens on all addresses.
-func offLoopback(addr string) string {
-	_, port, _ := net.SplitHostPort(addr)
-	return net.JoinHostPort("127.0.0.1", port)
-}
 
 // get asks with headers, and returns the status.
 func get(t *testing.T, method, url string, header ...string) int {

@@ -28,9 +28,6 @@ policies:
     limits: [{rate: 2000/s}]
 `
 
-// markup is a key that would be an element, and widen the page, if it were not text.
-const markup = `<img/src=x/onerror=alert(1)>wwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwww`
-
 // traffic has many customers ask some nodes until the test ends. Two of them ask for too much.
 func traffic(t *testing.T, nodes ...*daemon) {
 	var asking sync.WaitGroup

@@ -5,36 +5,14 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/drossel-dev/drossel/test/authority"
 	"github.com/drossel-dev/drossel/test/machine"
-	"github.com/drossel-dev/drossel/test/release"
 )
-
-// diagnosed waits until the doctor says all of this at a node: a cluster takes moments to settle.
-func diagnosed(t *testing.T, d *daemon, code int, parts ...string) {
-	t.Helper()
-	var r result
-	defer func() { t.Logf("the doctor at %s:\n%s%s", d.name, r.stdout, r.stderr) }()
-	waitEvery(t, 200*time.Millisecond, "the doctor to say "+strings.Join(parts, " | "), func() bool {
-		r = command{swift: true}.run(t, "doctor", "--addr", d.http)
-		return r.code == code && !slices.ContainsFunc(parts, func(p string) bool { return !strings.Contains(r.stdout, p) })
-	})
-}
-
-// doctorServe examines a node on free ports.
-func doctorServe(t *testing.T, args ...string) result {
-	t.Helper()
-	r := run(t, append([]string{"doctor", "serve", "--gossip", "127.0.0.1:0", "--grpc", "127.0.0.1:0", "--http", "127.0.0.1:0", "--label", t.Name()}, args...)...)
-	t.Logf("%q:\n%s%s", args, r.stdout, r.stderr)
-	return r
-}
 
 // ending returns a file with a certificate that ends after a while, and its key.
 func ending(t *testing.T, by *authority.Authority, after time.Duration) string {
@@ -146,17 +124,4 @@ func TestDoctorServe(t *testing.T) {
 	if err := json.Unmarshal([]byte(r.stdout), &report); err != nil || !strings.HasSuffix(report.Summary, "of 1 node.") || len(report.Findings) < 2 || report.Well != (r.code == 0) {
 		t.Errorf("after all these visits the seed says %+v, %v", r, err)
 	}
-}
-
-// examinedBeside is for n1 and n3 of a released version, and n2 of this one.
-func examinedBeside(t *testing.T, from origin, nodes []*daemon) {
-	var want []string
-	if !from.isLatest() {
-		want = append(want, "note: versions", "not finalized")
-	}
-	if !from.since(release.Sixth) {
-		want = append(want, "note: limits, at n1 and n3", "release 0.5")
-	}
-	diagnosed(t, nodes[1], 1, want...)
-	doctorServe(t, "--join", nodes[0].gossip, "--label", path.Dir(t.Name())).wants(t, 0)
 }

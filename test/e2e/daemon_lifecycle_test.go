@@ -10,8 +10,6 @@ import (
 	"syscall"
 	"testing"
 
-	"google.golang.org/grpc/health/grpc_health_v1"
-
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
@@ -20,15 +18,6 @@ func readiness(t *testing.T, client *web, d *daemon) (bool, string) {
 	t.Helper()
 	status, text := client.get(t, d, "/readyz")
 	return status == http.StatusOK, text
-}
-
-func isServing(t *testing.T, d *daemon) bool {
-	t.Helper()
-	r, err := grpc_health_v1.NewHealthClient(dial(t, d)).Check(t.Context(), new(grpc_health_v1.HealthCheckRequest))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return r.GetStatus() == grpc_health_v1.HealthCheckResponse_SERVING
 }
 
 // notifications listens as systemd does. It returns the setting for a daemon, and what that has sent.

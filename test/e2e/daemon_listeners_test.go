@@ -82,22 +82,6 @@ func TestDisabledAPIs(t *testing.T) {
 	}
 }
 
-func authorize(t *testing.T, d *daemon, path string, h http.Header) *http.Response {
-	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+d.http+"/v1/auth"+path, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	req.Header = h
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	io.Copy(io.Discard, res.Body)
-	res.Body.Close()
-	return res
-}
-
 // TestSlowClients: clients that begin and go no further are cut off in their time, whichever door they come to, and meanwhile everybody
 // else is served. Afterwards nothing of them is left.
 func TestSlowClients(t *testing.T) {

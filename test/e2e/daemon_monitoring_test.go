@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -29,28 +28,6 @@ policies:
   ban:   {key: [user], when: {route: /login, tier: free}, limits: [{rate: 1/h}], block_for: 1h}
   queue: {key: [user], limits: [{rate: 5/s, burst: 1}], max_wait: 250ms}
 `
-
-// shortDurations stand in for those of rules and dashboards. No single factor would fit both two minutes and a week into a test.
-var shortDurations = map[string]string{
-	"1m": "2s", "2m": "2s", "3m": "2s", "5m": "3s", "10m": "3s", "15m": "3s", "30m": "6s", "1h": "4s", "6h": "5m", "1d": "7s", "2d": "12s", "7d": "5m", "1w": "7s",
-}
-
-// monitoringFile returns a file of node/metrics with short durations.
-func monitoringFile(t *testing.T, name string) string {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(repo(t), "node", "metrics", name))
-	if err != nil {
-		t.Fatal(err)
-	}
-	duration := regexp.MustCompile(`(\[|offset |for: )(\d+[mhdw])`)
-	return duration.ReplaceAllStringFunc(string(text), func(found string) string {
-		parts := duration.FindStringSubmatch(found)
-		if shortDurations[parts[2]] == "" {
-			t.Fatalf("%s has the duration %s: add it to shortDurations", name, parts[2])
-		}
-		return parts[1] + shortDurations[parts[2]]
-	})
-}
 
 // TestMonitoring tries the alert rules and the dashboards on a Prometheus that scrapes three nodes.
 func TestMonitoring(t *testing.T) {

@@ -1,8 +1,6 @@
 package e2e
 
 import (
-	"io"
-	"net/http"
 	"strings"
 	"testing"
 
@@ -10,26 +8,6 @@ import (
 
 	"github.com/drossel-dev/drossel/test/machine"
 )
-
-// openMetrics returns /metrics as a scraper gets it that prefers OpenMetrics.
-func (w *web) openMetrics(t *testing.T, d *daemon) string {
-	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+d.http+"/metrics", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	req.Header.Set("Accept", "application/openmetrics-text;version=1.0.0,text/plain;version=0.0.4;q=0.5")
-	res, err := w.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer res.Body.Close()
-	text, err := io.ReadAll(res.Body)
-	if kind := res.Header.Get("Content-Type"); err != nil || !strings.HasPrefix(kind, "application/openmetrics-text") {
-		t.Fatalf("the answer is %s: %v", kind, err)
-	}
-	return string(text)
-}
 
 // TestOpenMetrics: names follow the conventions, and a scraper that changes to OpenMetrics keeps its series.
 func TestOpenMetrics(t *testing.T) {

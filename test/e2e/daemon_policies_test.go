@@ -16,24 +16,6 @@ import (
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
-// burstOf is a text with one policy.
-func burstOf(burst int) string {
-	return fmt.Sprintf("version: 1\npolicies: {api: {key: [user], limits: [{rate: 1/h, burst: %d}]}}\n", burst)
-}
-
-// goesBy waits until a daemon decides by a burst, and returns how long that took.
-func goesBy(t *testing.T, d *daemon, burst int) time.Duration {
-	t.Helper()
-	begun := time.Now()
-	client := newWeb(t)
-	waitFor(t, fmt.Sprintf("%s to go by a burst of %d", d.name, burst), func() bool {
-		var a answer
-		status, err := client.post(t.Context(), "http://"+d.http+"/v1/check", look("ann"), &a)
-		return err == nil && status == http.StatusOK && a.Limit == int64(burst)
-	})
-	return time.Since(begun)
-}
-
 // TestApply applies policies at one node of three: all have them when the command returns; so has one that joins later, before it is
 // ready, and all of them after every one was down. Counts survive.
 func TestApply(t *testing.T) {

@@ -22,9 +22,6 @@ const lossDeadline = time.Second
 
 var slowPolicy = fmt.Sprintf("{version: 1, policies: {api: {key: [user], limits: [{rate: 1/d, burst: %d}]}}}", slowBurst)
 
-// allowanceBudget returns the most tokens of a key that other nodes may have admitted and not yet reported.
-func allowanceBudget(burst, nodes int) int { return min(burst/16, 16*(nodes-1)) }
-
 // loss is a cluster of three under load, of which one is lost. The others are asked.
 type loss struct {
 	nodes  []*daemon

@@ -1,10 +1,8 @@
 package e2e
 
 import (
-	"net/http"
 	"path/filepath"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/drossel-dev/drossel/test/machine"
@@ -15,18 +13,6 @@ policies:
   api:    {key: [user], limits: [{rate: 10/h}]}
   closed: {key: [user], limits: [{rate: 10/h}], on_unreachable: deny}
 `
-
-// awaitText waits until /readyz of a daemon says all the parts. The daemon is ready all the while.
-func awaitText(t *testing.T, client *web, d *daemon, parts ...string) {
-	t.Helper()
-	waitFor(t, "/readyz to say "+strings.Join(parts, ", "), func() bool {
-		status, text := client.get(t, d, "/readyz")
-		if status != http.StatusOK {
-			t.Fatalf("/readyz of %s: %d %s", d.name, status, text)
-		}
-		return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(text, part) })
-	})
-}
 
 // TestQuorumLoss kills two of three nodes. The third reports what it waits for, and then recovers alone. Limits
 // that fail closed stay closed until the two return, as in a StatefulSet, or are replaced and removed, as in a

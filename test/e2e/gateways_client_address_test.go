@@ -1,10 +1,8 @@
 package e2e
 
 import (
-	"bufio"
 	"fmt"
 	"maps"
-	"net"
 	"net/http"
 	"path/filepath"
 	"slices"
@@ -14,8 +12,6 @@ import (
 	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/release"
 )
-
-const balancerAddress = "127.0.8.1"
 
 // TestGatewaysCountTheClient runs every shipped configuration with and without a load balancer, set up as in
 // the guide. The test takes the balancer's place: it connects from that address, and appends the client's.
@@ -146,47 +142,4 @@ func TestGatewaysRefuseWithAWrongURL(t *testing.T) {
 			return rawStatus(t, "127.0.0.1", at, "/", "") >= http.StatusForbidden
 		})
 	})
-}
-
-// runGatewayBehind is runAnyGateway with the gateway's own settings for a load balancer, if balanced is set.
-func runGatewayBehind(t *testing.T, name, source string, balanced bool, d *daemon, service string) string {
-	g, ok := gateways[name]
-	g.source = source
-	switch {
-	case name == "quick start":
-		_, text, _ := strings.Cut(readConfig(t, "../../cmd/drossel/docs/start/gateway.md"), "```caddyfile\n")
-		text, _, _ = strings.Cut(text, "```")
-		g = gateways["caddy"]
-		g.source = filepath.Dir(file(t, "Caddyfile", text))
-	case balanced && slices.Contains(envoys, name):
-		return runEnvoy(t, name, service, []string{d.grpc}, "xff_num_trusted_hops: 0", "xff_num_trusted_hops: 1")
-	case !ok:
-		return runAnyGateway(t, name, d, service)
-	case balanced && name == "traefik":
-		g.args = func(file, dir, at string) []string {
-			return append(gateways[name].args(file, dir, at), "--entrypoints.web.forwardedheaders.trustedips="+balancerAddress)
-		}
-	}
-	machine.Program(t, g.program)
-	at := g.run(t, name, d.http, service, "300ms", "50s", "50ms", "50s", "timeout = 1000 --", "timeout = 55000 --")
-	waitFor(t, name+" to have read its routes", func() bool { return rawStatus(t, "127.0.0.1", at, "/", "") == http.StatusOK })
-	return at
-}
-
-// rawStatus sends a request with header lines that net/http might refuse, and returns the status.
-func rawStatus(t *testing.T, source, url, path, header string) int {
-	t.Helper()
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(machine.Loopback(t, source))}}
-	conn, err := dialer.DialContext(t.Context(), "tcp", strings.TrimPrefix(url, "http://"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	fmt.Fprintf(conn, "GET %s HTTP/1.1\r\nHost: example.com\r\n%s\r\n", path, header)
-	res, err := http.ReadResponse(bufio.NewReader(conn), nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer res.Body.Close()
-	return res.StatusCode
 }

@@ -1,10 +1,8 @@
 package e2e
 
 import (
-	"encoding/json"
 	"fmt"
 	"maps"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -13,106 +11,9 @@ import (
 	"sync"
 	"testing"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/test/machine"
 )
-
-// envoys are the configurations that a real Envoy runs.
-var envoys = []string{"envoy", "istio"}
-
-// envoyAuthz is the configuration that asks a node's HTTP address.
-const envoyAuthz = "ext_authz"
-
-// runEnvoy starts Envoy with a configuration, and returns its URL. It waits for nodes as long as the test does.
-func runEnvoy(t *testing.T, name, service string, nodes []string, oldnew ...string) string {
-	t.Helper()
-	machine.Program(t, "envoy")
-	socket := func(address string) string {
-		host, port, _ := net.SplitHostPort(address)
-		return "address: " + host + ", port_value: " + port
-	}
-	g := gateway{program: "envoy", files: []string{"envoy.yaml", "istio.yaml"}, args: func(file, _, at string) []string {
-		var endpoints []string
-		for _, node := range nodes {
-			endpoints = append(endpoints, socket(node))
-		}
-		text := strings.NewReplacer(
-			socket("127.0.0.1:8080"), socket(at), socket("127.0.0.1:9000"), socket(service),
-			socket("127.0.0.1:7070"), strings.Join(endpoints, "}}}\n        - endpoint: {address: {socket_address: {"),
-		).Replace(readConfig(t, file))
-		if name == "istio" {
-			text = withIstioPatches(t, text, readConfig(t, strings.TrimSuffix(file, "envoy.yaml")+"istio.yaml"))
-		}
-		return []string{"--config-yaml", text, "--concurrency", "1", "--disable-hot-restart", "--log-level", "warn"}
-	}}
-	if name == envoyAuthz {
-		g.files[0] = "envoy-authz.yaml"
-		oldnew = append(oldnew, socket("127.0.0.1:7080"), socket(nodes[0]))
-	}
-	return g.run(t, name, "", service, append(oldnew, "0.300s", "50s", "0.250s", "50s", "timeout: 1s", "timeout: 50s")...)
-}
-
-func readConfig(t *testing.T, name string) string {
-	t.Helper()
-	text, err := os.ReadFile(name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
-// withIstioPatches replaces the rate limiting of an Envoy configuration with the patches of an EnvoyFilter.
-func withIstioPatches(t *testing.T, config, filter string) string {
-	t.Helper()
-	parse := func(text string) (tree any) {
-		if err := yaml.Unmarshal([]byte(text), &tree); err != nil {
-			t.Fatal(err)
-		}
-		return tree
-	}
-	find := func(tree any, path ...any) map[string]any {
-		for _, step := range path {
-			if i, ok := step.(int); ok {
-				tree = tree.([]any)[i]
-			} else {
-				tree = tree.(map[string]any)[step.(string)]
-			}
-		}
-		return tree.(map[string]any)
-	}
-	root, patches := parse(config), find(parse(filter), "spec")["configPatches"]
-	find(root, "static_resources", "clusters", 0)["name"] = "outbound|7070||drossel.default.svc.cluster.local"
-	delete(find(root, "static_resources", "clusters", 0), "health_checks")
-	manager := find(root, "static_resources", "listeners", 0, "filter_chains", 0, "filters", 0, "typed_config")
-	manager["http_filters"].([]any)[0] = find(patches, 0, "patch", "value")
-	delete(manager, "common_http_protocol_options")
-	delete(manager, "merge_slashes")
-	host := find(manager, "route_config", "virtual_hosts", 0)
-	maps.DeleteFunc(host, func(field string, _ any) bool { return !slices.Contains([]string{"name", "domains", "routes"}, field) })
-	maps.Copy(host, find(patches, 1, "patch", "value"))
-	text, err := json.Marshal(root)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
-
-// countAdmitted sends n requests, and returns how many are admitted. The others must get 429.
-func countAdmitted(t *testing.T, n int, source, url string, h http.Header) (admitted int) {
-	t.Helper()
-	for range n {
-		switch res, body := request(t, source, "GET", url, "", h); res.StatusCode {
-		case http.StatusOK:
-			admitted++
-		case http.StatusTooManyRequests:
-		default:
-			t.Errorf("%s: %d %q", url, res.StatusCode, body)
-		}
-	}
-	return admitted
-}
 
 func TestEnvoyHeadersAndAPIKeys(t *testing.T) {
 	machine.Heavy(t)

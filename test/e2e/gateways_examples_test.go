@@ -1,81 +1,15 @@
 package e2e
 
 import (
-	"cmp"
-	"context"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
-	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/drossel-dev/drossel/test/machine"
 )
-
-// gateway is how a program runs with the example that is its own.
-type gateway struct {
-	program string
-	files   []string // the first is the one it is told
-	source  string   // the directory of files, if it is not ../gateways
-	args    func(file, dir, at string) []string
-	fields  []string // that a served request has
-	refuses bool     // what no node has answered
-}
-
-var gateways = map[string]gateway{
-	"nginx": {program: "nginx", files: []string{"nginx.conf"}, args: func(file, dir, _ string) []string {
-		return []string{"-p", dir, "-c", file, "-e", "stderr", "-g", "daemon off; pid " + dir + "/pid; error_log stderr;"}
-	}, fields: []string{"RateLimit", "RateLimit-Policy"}},
-	"caddy": {program: "caddy", files: []string{"Caddyfile"}, args: func(file, _, _ string) []string {
-		return []string{"run", "--adapter", "caddyfile", "--config", file}
-	}},
-	"haproxy": {program: "haproxy", files: []string{"haproxy.cfg", "haproxy.lua"}, args: func(file, dir, _ string) []string {
-		return []string{"-db", "-C", dir, "-f", file}
-	}},
-	"traefik": {program: "traefik", files: []string{"traefik-dynamic.yaml"}, args: func(file, _, at string) []string {
-		return []string{"--entrypoints.web.address=" + at, "--providers.file.filename=" + file, "--global.sendanonymoususage=false",
-			"--global.checknewversion=false"}
-	}, refuses: true},
-}
-
-// eachGateway runs f for each gateway there is.
-func eachGateway(t *testing.T, f func(t *testing.T, name string, g gateway)) {
-	for name, g := range gateways {
-		t.Run(name, func(t *testing.T) {
-			machine.Program(t, g.program)
-			f(t, name, g)
-		})
-	}
-}
-
-// backend is a small service that says what it was asked, and how often.
-type backend struct {
-	addr   string
-	served atomic.Int64
-}
-
-func newBackend(t *testing.T) *backend {
-	b := &backend{}
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		b.served.Add(1)
-		if r.URL.Path == "/broken" {
-			panic(http.ErrAbortHandler)
-		}
-		body, _ := io.ReadAll(r.Body)
-		fmt.Fprintf(w, "%s %s %s", r.Method, r.URL, body)
-	}))
-	t.Cleanup(server.Close)
-	b.addr = server.Listener.Addr().String()
-	return b
-}
 
 // TestGateways puts programs of others before a small service, with the example configurations. They deny at the right request, with all
 // that a client needs to know, whatever it writes; and if no node is there, requests go on.
@@ -210,15 +144,6 @@ func waysPast(t *testing.T, name, source, at string, service *backend) {
 	}
 }
 
-// denied wants an answer to be a denial, and to say so in its body.
-func denied(t *testing.T, what string, res *http.Response, body string) {
-	t.Helper()
-	kind := res.Header.Get("Content-Type")
-	if res.StatusCode != 429 || kind != "application/problem+json" || !strings.Contains(body, "quota-exceeded") {
-		t.Errorf("%s: %d %v %q, want 429 with a problem", what, res.StatusCode, res.Header, body)
-	}
-}
-
 func isSeconds(text string, most int) bool {
 	var n int
 	_, err := fmt.Sscanf(text, "%d", &n)
@@ -253,88 +178,6 @@ func TestGatewaysFailOpen(t *testing.T) {
 			}
 		}
 	})
-}
-
-// run starts the gateway with its example before a node and a service, and returns its URL. In the example each old is replaced by its
-// new as well.
-func (g gateway) run(t *testing.T, name, node, service string, oldnew ...string) string {
-	t.Helper()
-	dir, at := t.TempDir(), freeAddress(t)
-	host, port, err := net.SplitHostPort(at)
-	if err != nil {
-		t.Fatal(err)
-	}
-	oldnew = append(oldnew, "127.0.0.1:7080", node, "127.0.0.1:9000", service, "127.0.0.1:8080", at, "127.0.0.1:7079", freeAddress(t),
-		"abns@drossel", "abns@drossel-"+at, // the socket of release 0.5, whose name must be unique on a machine
-		"http://:8080", "http://:"+port, "bind 127.0.0.1\n", "bind "+host+"\n",
-		// By default nginx writes where only root may.
-		"events {}\n\nhttp {\n", "events {}\nhttp { access_log off; client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path fastcgi; "+
-			"uwsgi_temp_path uwsgi; scgi_temp_path scgi;\n")
-	for _, f := range g.files {
-		text, err := os.ReadFile(filepath.Join(cmp.Or(g.source, "../gateways"), f))
-		if err != nil {
-			t.Fatal(err)
-		}
-		text = []byte(strings.NewReplacer(oldnew...).Replace(string(text)))
-		if err := os.WriteFile(filepath.Join(dir, f), text, 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, d := range []string{filepath.Dir(dir), dir} { // a gateway that root starts reads and writes there as another user
-		if err := os.Chmod(d, 0o755); err != nil {
-			t.Fatal(err)
-		}
-	}
-	var log output
-	cmd := exec.Command(g.program, g.args(filepath.Join(dir, g.files[0]), dir, at)...)
-	cmd.Stdout, cmd.Stderr, cmd.Dir = &log, &log, dir
-	cmd.Env = append(os.Environ(), "HOME="+dir)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		cmd.Process.Signal(syscall.SIGTERM) // HAProxy ignores SIGINT if a shell has started the tests in the background
-		late := time.AfterFunc(10*time.Second, func() { cmd.Process.Kill() })
-		defer late.Stop()
-		cmd.Wait()
-		if t.Failed() {
-			t.Logf("%s said:\n%.5000s", name, log.String())
-		}
-	})
-	waitFor(t, name+" to listen", func() bool {
-		c, err := net.Dial("tcp", at)
-		if err == nil {
-			c.Close()
-		}
-		return err == nil
-	})
-	return "http://" + at
-}
-
-// request sends a request from an address of loopback, as it is written.
-func request(t *testing.T, source, method, url, content string, h http.Header) (*http.Response, string) {
-	t.Helper()
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(source)}}
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dialer.DialContext}}
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(content))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if h != nil {
-		req.Header, req.Host = h, h.Get("Host")
-	}
-	res, err := client.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer res.Body.Close()
-	body, err := io.ReadAll(res.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return res, string(body)
 }
 
 // TestGatewaysSkipAStoppedNode lists two nodes, of which the first refuses connections.

@@ -79,24 +79,6 @@ func TestStartersAtGateways(t *testing.T) {
 	}
 }
 
-func runAnyGateway(t *testing.T, name string, d *daemon, service string) string {
-	t.Helper()
-	if name == envoyAuthz {
-		return runEnvoy(t, name, service, []string{d.http})
-	}
-	g, ok := gateways[name]
-	if !ok {
-		return runEnvoy(t, name, service, []string{d.grpc})
-	}
-	machine.Program(t, g.program)
-	at := g.run(t, name, d.http, service, "300ms", "50s", "50ms", "50s", "timeout = 1000 --", "timeout = 55000 --")
-	waitFor(t, name+" to have read its routes", func() bool {
-		res, _ := request(t, "127.0.0.1", "GET", at+"/healthz", "", nil)
-		return res.StatusCode == http.StatusOK
-	})
-	return at
-}
-
 func TestLimitsThatDoNotApplyAreReported(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()

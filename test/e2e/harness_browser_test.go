@@ -164,3 +164,6 @@ func (b *browser) fits(view string) {
 		}
 	}
 }
+
+// markup is a key that would be an element, and widen the page, if it were not text.
+const markup = `<img/src=x/onerror=alert(1)>wwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwwww`

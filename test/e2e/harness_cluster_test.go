@@ -3,6 +3,10 @@ package e2e
 import (
 	"flag"
 	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -98,5 +102,85 @@ func takesLong(t *testing.T) {
 	t.Helper()
 	if !*long {
 		t.Skip("run with -long")
+	}
+}
+
+const (
+	keyCount = 30
+	burst    = 10 // of the policy api, which gives back none within a test
+	attempts = 12 // for each key
+)
+
+// patient makes a daemon wait for others whatever else the machine does, so that no check is decided by rule for that.
+var patient = []string{"--deadline", "20s"}
+
+// tally is what keys got.
+type tally struct {
+	admitted map[string]int
+	deciders map[string]bool
+	degraded int
+}
+
+func newTally() *tally {
+	return &tally{admitted: make(map[string]int), deciders: make(map[string]bool)}
+}
+
+func (c *tally) add(key string, allowed, degraded bool, node string) {
+	if allowed {
+		c.admitted[key]++
+	}
+	if degraded {
+		c.degraded++
+	}
+	c.deciders[node] = true
+}
+
+// exact fails the test unless each key got its burst, and all nodes had a part in it.
+func (c *tally) exact(t *testing.T, nodes int) {
+	t.Helper()
+	if len(c.admitted) != keyCount {
+		t.Errorf("%d keys got something, want %d", len(c.admitted), keyCount)
+	}
+	for key, n := range c.admitted {
+		if n != burst {
+			t.Errorf("key %s: %d of %d admitted, want exactly %d", key, n, attempts, burst)
+		}
+	}
+	if c.degraded > 0 {
+		t.Errorf("%d checks were decided by a failure rule, and nothing failed", c.degraded)
+	}
+	if len(c.deciders) != nodes {
+		t.Errorf("decided by %q, want all %d nodes", slices.Sorted(maps.Keys(c.deciders)), nodes)
+	}
+}
+
+// each calls f with every key in every round, and with the number of the node that is to be asked: another each time.
+func each(prefix string, f func(key string, node int)) {
+	for round := range attempts {
+		for k := range keyCount {
+			f(fmt.Sprint(prefix, k), (round+k)%3)
+		}
+	}
+}
+
+// awaitText waits until /readyz of a daemon says all the parts. The daemon is ready all the while.
+func awaitText(t *testing.T, client *web, d *daemon, parts ...string) {
+	t.Helper()
+	waitFor(t, "/readyz to say "+strings.Join(parts, ", "), func() bool {
+		status, text := client.get(t, d, "/readyz")
+		if status != http.StatusOK {
+			t.Fatalf("/readyz of %s: %d %s", d.name, status, text)
+		}
+		return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(text, part) })
+	})
+}
+
+// stopAll stops daemons gracefully, one after the other.
+func stopAll(t *testing.T, daemons ...*daemon) {
+	t.Helper()
+	for _, d := range daemons {
+		if code, _ := d.terminate(t); code != 0 {
+			t.Errorf("%s: exit code %d after SIGTERM, want 0", d.name, code)
+		}
 	}
 }

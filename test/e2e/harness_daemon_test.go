@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"slices"
@@ -181,4 +182,22 @@ func (d *daemon) members(t *testing.T) (list []member, code int) {
 		t.Fatalf("drossel members: %v: %s%s", err, r.stdout, r.stderr)
 	}
 	return list, r.code
+}
+
+// burstOf is a text with one policy.
+func burstOf(burst int) string {
+	return fmt.Sprintf("version: 1\npolicies: {api: {key: [user], limits: [{rate: 1/h, burst: %d}]}}\n", burst)
+}
+
+// goesBy waits until a daemon decides by a burst, and returns how long that took.
+func goesBy(t *testing.T, d *daemon, burst int) time.Duration {
+	t.Helper()
+	begun := time.Now()
+	client := newWeb(t)
+	waitFor(t, fmt.Sprintf("%s to go by a burst of %d", d.name, burst), func() bool {
+		var a answer
+		status, err := client.post(t.Context(), "http://"+d.http+"/v1/check", look("ann"), &a)
+		return err == nil && status == http.StatusOK && a.Limit == int64(burst)
+	})
+	return time.Since(begun)
 }

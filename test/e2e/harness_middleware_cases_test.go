@@ -224,15 +224,6 @@ func askApp(ctx context.Context, method, url string, header map[string]string) (
 	return res, string(body), err
 }
 
-// TestMiddlewareCases shows that the responses which the cases expect are those of the Go middleware.
-// The tests of the clients show that too, so this one is for a machine that lacks their tools.
-func TestMiddlewareCases(t *testing.T) {
-	machine.Heavy(t)
-	t.Parallel()
-	c := newClientCluster(t, 1)
-	c.runMiddlewareCases(t, c.goDriver(), "go")
-}
-
 // goDriver executes the commands of the middleware cases with the Go client and middleware.
 func (c *clientCluster) goDriver() driver {
 	var settings object

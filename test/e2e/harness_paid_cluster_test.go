@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
 	"net/http"
 	"net/url"
@@ -36,31 +35,6 @@ func startPaidCluster(t *testing.T, policies string) (c paidCluster) {
 	}
 	agreed(t, nodes...)
 	return c
-}
-
-// sendJSON sends a request with an optional bearer token, and returns the response.
-func sendJSON(t *testing.T, method, url, token string, in any) (status int, body []byte) {
-	t.Helper()
-	if in != nil {
-		body, _ = json.Marshal(in)
-	}
-	req, err := http.NewRequestWithContext(t.Context(), method, url, bytes.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
-	req.Header.Set("Content-Type", "application/json")
-	if token != "" {
-		req.Header.Set("Authorization", "Bearer "+token)
-	}
-	res, err := http.DefaultClient.Do(req)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer res.Body.Close()
-	if body, err = io.ReadAll(res.Body); err != nil {
-		t.Fatal(err)
-	}
-	return res.StatusCode, body
 }
 
 // call makes a call that must succeed, in all its items. out may be nil.

@@ -3,7 +3,9 @@ package e2e
 import (
 	"fmt"
 	"net/url"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -86,4 +88,26 @@ func (s *scraper) await(t *testing.T, expr string) gjson.Result {
 func (s *scraper) fired(t *testing.T, alert string, labels ...string) {
 	t.Helper()
 	s.await(t, fmt.Sprintf(`count_over_time(ALERTS{alertstate="firing",alertname="Drossel%s",%s}[1h])`, alert, strings.Join(labels, ",")))
+}
+
+// shortDurations stand in for those of rules and dashboards. No single factor would fit both two minutes and a week into a test.
+var shortDurations = map[string]string{
+	"1m": "2s", "2m": "2s", "3m": "2s", "5m": "3s", "10m": "3s", "15m": "3s", "30m": "6s", "1h": "4s", "6h": "5m", "1d": "7s", "2d": "12s", "7d": "5m", "1w": "7s",
+}
+
+// monitoringFile returns a file of node/metrics with short durations.
+func monitoringFile(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(repo(t), "node", "metrics", name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	duration := regexp.MustCompile(`(\[|offset |for: )(\d+[mhdw])`)
+	return duration.ReplaceAllStringFunc(string(text), func(found string) string {
+		parts := duration.FindStringSubmatch(found)
+		if shortDurations[parts[2]] == "" {
+			t.Fatalf("%s has the duration %s: add it to shortDurations", name, parts[2])
+		}
+		return parts[1] + shortDurations[parts[2]]
+	})
 }

@@ -1,11 +1,16 @@
 package e2e
 
 import (
+	"bytes"
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"regexp"
+	"strings"
 	"testing"
+
+	"github.com/tidwall/gjson"
 
 	"github.com/drossel-dev/drossel/test/provider"
 )
@@ -39,4 +44,58 @@ func withMockProvider(t *testing.T, commands string) string {
 	return fmt.Sprintf("(%s=%s %q &)\nuntil curl -s %[2]s; do sleep 0.05; done\nOPENAI_API_KEY=%[4]s\n",
 		providerVariable, addr, self, providerCredential) +
 		regexp.MustCompile(`https://[\w.-]+`).ReplaceAllString(commands, "http://"+addr)
+}
+
+const (
+	agentTask = "Report the word in note.txt"
+	agentWord = "fieldfare"
+)
+
+// serveAgent answers a call about agentTask, and reports whether r is one. It asks for a tool that reads the
+// file, until the conversation has agentWord.
+func serveAgent(w http.ResponseWriter, r *http.Request) bool {
+	body, _ := io.ReadAll(r.Body)
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	if !bytes.Contains(body, []byte(agentTask)) {
+		return false
+	}
+	choose := func(toolCall, answer string) string {
+		if bytes.Contains(body, []byte(agentWord)) {
+			return strings.Replace(answer, "ANSWER", "The word is "+agentWord, 1)
+		}
+		return toolCall
+	}
+	switch r.URL.Path {
+	case "/v1/responses":
+		item := choose(`{"type":"function_call","id":"fc_1","call_id":"c1","name":"exec_command","arguments":"{\"cmd\":\"cat note.txt\"}"}`,
+			`{"type":"message","id":"msg_1","role":"assistant","content":[{"type":"output_text","text":"ANSWER"}]}`)
+		sendEvents(w, `{"type":"response.created","response":{"id":"resp_1"}}`, `{"type":"response.output_item.done","item":`+item+`}`,
+			`{"type":"response.completed","response":{"id":"resp_1","usage":{"input_tokens":9000,"output_tokens":20,"total_tokens":9020}}}`)
+	case "/v1/messages":
+		sendEvents(w, `{"type":"message_start","message":{"id":"`+choose("msg_1", "msg_2")+
+			`","role":"assistant","model":"m","content":[],"usage":{"input_tokens":9000,"output_tokens":1}}}`,
+			`{"type":"content_block_start","index":0,"content_block":`+
+				choose(`{"type":"tool_use","id":"t1","name":"Read","input":{}}}`, `{"type":"text","text":""}}`),
+			`{"type":"content_block_delta","index":0,"delta":`+
+				choose(`{"type":"input_json_delta","partial_json":"{\"file_path\":\"note.txt\"}"}}`, `{"type":"text_delta","text":"ANSWER"}}`),
+			`{"type":"content_block_stop","index":0}`,
+			`{"type":"message_delta","delta":{"stop_reason":"`+choose("tool_use", "end_turn")+`"},"usage":{"output_tokens":20}}`,
+			`{"type":"message_stop"}`)
+	default:
+		part := choose(`{"functionCall":{"name":"read_file","args":{"file_path":"note.txt"}}}`, `{"text":"ANSWER"}`)
+		sendEvents(w, `{"candidates":[{"content":{"role":"model","parts":[`+part+`]},"finishReason":"STOP"}],`+
+			`"usageMetadata":{"promptTokenCount":9000,"candidatesTokenCount":20,"totalTokenCount":9020}}`)
+	}
+	return true
+}
+
+func sendEvents(w http.ResponseWriter, events ...string) {
+	w.Header().Set("Content-Type", "text/event-stream")
+	for _, e := range events {
+		if name := gjson.Get(e, "type").Str; name != "" {
+			fmt.Fprintf(w, "event: %s\n", name)
+		}
+		fmt.Fprintf(w, "data: %s\n\n", e)
+	}
+	http.NewResponseController(w).Flush()
 }

@@ -1,162 +1,16 @@
 package e2e
 
 import (
-	"bytes"
-	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
-	"runtime"
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // The commands of the README and of the pages that it leads to use the addresses that a reader would, so they run in a network namespace of
 // their own, where nobody else has them.
-
-// pages are those for users that the README leads to.
-var pages = []string{
-	"cmd/drossel/docs/guides/write-policies.md",
-	"cmd/drossel/docs/guides/overrides.md",
-	"cmd/drossel/docs/guides/login.md",
-	"cmd/drossel/docs/guides/testing.md",
-	"cmd/drossel/docs/guides/billing.md",
-	"cmd/drossel/docs/guides/strict-limits.md",
-	"cmd/drossel/docs/guides/backup.md",
-	"cmd/drossel/docs/reference/redis-listener.md",
-	"test/README.md",
-}
-
-// block is a fenced one of a page.
-type block struct{ page, text string }
-
-// blocksOf returns the blocks of one language.
-func blocksOf(t *testing.T, language string, pages ...string) (all []block) {
-	t.Helper()
-	for _, page := range pages {
-		text, err := os.ReadFile(filepath.Join(repo(t), page))
-		if err != nil {
-			t.Fatal(err)
-		}
-		all = append(all, blocksIn(language, page, string(text))...)
-	}
-	return all
-}
-
-// blocksIn returns the blocks of one language in a part of a page.
-func blocksIn(language, page, text string) (all []block) {
-	for _, m := range regexp.MustCompile("(?ms)^```"+language+"\n(.*?)^```").FindAllStringSubmatch(text, -1) {
-		all = append(all, block{page, m[1]})
-	}
-	return all
-}
-
-func repo(t *testing.T) string {
-	t.Helper()
-	out, err := exec.Command("go", "env", "GOMOD").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return filepath.Dir(strings.TrimSpace(string(out)))
-}
-
-// apart is a command of bash in a network namespace with nothing but 127.0.0.1, which is the one address that every Unix machine has. Who is not
-// root is it there, if the system permits that.
-func apart(ctx context.Context, t *testing.T, script string) *exec.Cmd {
-	t.Helper()
-	if runtime.GOOS != "linux" {
-		machine.Lacks(t, "network namespaces", "run on Linux")
-	}
-	args := []string{"--net", "--pid", "--fork", "--kill-child", "--mount-proc"}
-	if os.Getuid() != 0 {
-		args = append(args, "--user", "--map-root-user")
-	}
-	machine.Program(t, "unshare")
-	machine.Program(t, "ip")
-	machine.Program(t, "curl")
-	args = append(args, "bash", "-euo", "pipefail", "-c")
-	const begin = "ip link set lo up; ip -4 addr flush dev lo; ip addr add 127.0.0.1/32 dev lo\n" // Linux has all of 127.0.0.0/8
-	if out, err := exec.CommandContext(ctx, "unshare", append(args, begin)...).CombinedOutput(); err != nil {
-		t.Logf("unshare: %v: %s", err, out)
-		machine.Lacks(t, "the right to make network namespaces", "run as root on Linux")
-	}
-	cmd := exec.CommandContext(ctx, "unshare", append(args, begin+script)...)
-	// On a machine with other work 250 ms may pass before an owner answers; the commands show who decides, not how fast.
-	cmd.Env = append(os.Environ(), "DROSSEL_DEADLINE=10s", endsAtOnce)
-	cmd.WaitDelay = 10 * time.Second
-	return cmd
-}
-
-// checkout copies the files that a clone of the repository has into a new directory named drossel.
-func checkout(t *testing.T) string {
-	t.Helper()
-	from, to := repo(t), filepath.Join(t.TempDir(), "drossel")
-	list, err := exec.Command("git", "-C", from, "ls-files", "-z", "-co", "--exclude-standard").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name := range strings.SplitSeq(strings.TrimSuffix(string(list), "\x00"), "\x00") {
-		text, err := os.ReadFile(filepath.Join(from, name))
-		if os.IsNotExist(err) {
-			continue // deleted, and not yet committed
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.MkdirAll(filepath.Dir(filepath.Join(to, name)), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(filepath.Join(to, name), text, 0o755); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return to
-}
-
-// says are parts of commands, and what is printed by them.
-var says = map[string][]string{
-	"drossel --version":         {"drossel 0.", " (devel) go1.", ", frames "},
-	"drossel demo":              {"Over-admitted:  0"},
-	"check api ann --cost 2 ||": {`"allowed":true`, "denied: all nodes count together"},
-	"drossel usage chat acme":   {`"completion_tokens":30`, "output_tokens  30 "},
-	"drossel replay access.log": {"denied at least once"},
-	"drossel state verify data": {"2 of 5 left"},
-	"override import":           {"99 of 100 left", "2 set, 0 refused"},
-	"policy explain llm":        {" 0 failed", "takes 0.00375 price"},
-	"reset account ann":         {"401 401 204 401 401 401 401 401 refusal:banned", "was banned", "after the reset: 204"},
-	"policy rollback":           {"revision 3 (", "1 of 5 left"},
-}
-
-// try runs a block of commands.
-func (b block) try(t *testing.T, dir string, env ...string) {
-	if strings.Contains(b.text, "redis-server") {
-		machine.Program(t, "redis-server")
-	}
-	if strings.Contains(b.text, "--llm-upstream") {
-		b.text = withMockProvider(t, b.text)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), scriptTimeout)
-	defer cancel()
-	cmd := apart(ctx, t, regexp.MustCompile(`(?m)^test/run.*$`).ReplaceAllString(b.text, "")) // test/run is what runs this
-	cmd.Dir, cmd.Env = dir, append(cmd.Env, env...)
-	out, err := cmd.CombinedOutput()
-	t.Logf("%s", out)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for part, wants := range says {
-		for _, want := range wants {
-			if strings.Contains(b.text, part) && !bytes.Contains(out, []byte(want)) {
-				t.Errorf("%s does not say %q", part, want)
-			}
-		}
-	}
-}
 
 // TestPageCommands runs the commands of the other pages in a clone, where drossel is installed. The clone is mounted where this source is, so that go
 // needs to compile nothing again.

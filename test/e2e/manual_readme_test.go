@@ -168,29 +168,6 @@ func main() {
 	}
 }
 
-// compile builds a program of one file and returns its path.
-func compile(t *testing.T, source string) string {
-	t.Helper()
-	return compileIn(t, repo(t), source)
-}
-
-// compileIn is like compile, with the module in another directory.
-func compileIn(t *testing.T, module, source string) string {
-	t.Helper()
-	machine.TrackSource()
-	dir := t.TempDir()
-	file, program := filepath.Join(dir, "main.go"), filepath.Join(dir, "program")
-	if err := os.WriteFile(file, []byte(source), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	build := exec.Command("go", "build", "-o", program, file)
-	build.Dir = module
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	return program
-}
-
 // tryProgram builds the README's Go program in a folder, asks it, and ends it.
 func tryProgram(t *testing.T, dir string, env ...string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)

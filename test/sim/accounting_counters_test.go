@@ -16,8 +16,6 @@ import (
 
 const countedKeys = 30
 
-var cellHit = cell.Op{Verb: cell.Count, Amount: 1, Limit: cell.NoLimit, Life: 24 * time.Hour}
-
 // toAllCells applies an operation to each key.
 func toAllCells(m *member, op cell.Op) []cell.Call {
 	calls := make([]cell.Call, countedKeys)

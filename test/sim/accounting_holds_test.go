@@ -145,18 +145,3 @@ func runLeaks(t *testing.T, seed uint64, crash bool) (disturbed int, leaked int6
 	}
 	return disturbed, leaked
 }
-
-// owned waits until every partition has an owner.
-func (f *fleet) owned() {
-	for {
-		owned, of := 0, 0
-		for _, m := range f.living() {
-			s := m.Stats()
-			owned, of = owned+s.OwnedPartitions, s.Partitions
-		}
-		if owned == of {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-}

@@ -1,10 +1,10 @@
 package sim
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
-	"math/big"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -16,8 +16,10 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/cell"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/store"
 	"github.com/drossel-dev/drossel/ring"
 	"github.com/drossel-dev/drossel/transport"
 	"github.com/drossel-dev/drossel/transport/mem"
@@ -56,29 +58,6 @@ type member struct {
 	ended bool
 }
 
-// fleetGroup is a key under load, and what one bucket would have admitted of it.
-type fleetGroup struct {
-	policy, key string
-	attribute   string        // that has the key; "" is k
-	unit        string        // that its limits count
-	with        []*fleetGroup // that it is decided with
-	idle        bool          // it is asked for with others only
-	limits      []bucket.Limit
-	unreachable policy.Unreachable
-	consistency policy.Consistency
-	perSec      float64
-	mu          sync.Mutex
-	refs        []*reference
-	admitted    int64
-	recent      []bucket.Instant // admissions of the last moments
-	faulted     []int64          // what faults allow, by limit
-	ruled       int64            // what failure rules have admitted, and when
-	firstRuled  bucket.Instant
-	lastRuled   bucket.Instant
-	shares      []*reference // like refs, for what fallbacks have admitted
-	room        int64        // what the shares of a fleet with guests may add: one request for each node
-}
-
 const fleetLatest = 2 * time.Millisecond
 
 // newFleet makes an empty one. Its nodes end with the test.
@@ -113,36 +92,6 @@ func newFleet(t testing.TB, seed uint64, groups []*fleetGroup, change func(c *no
 		}
 	})
 	return f
-}
-
-// fleetPolicies are those of the groups, or others: with half the rate and burst of each limit, and one more limit, which never denies, so that
-// all stand at another place. However often one takes the place of the other, no more may be admitted than by the higher limits alone.
-func fleetPolicies(t testing.TB, groups []*fleetGroup, other bool) *policy.Set {
-	var all []policy.Policy
-	for _, g := range groups {
-		p := policy.Policy{Name: g.policy, Key: []string{g.attr()}}
-		for _, w := range g.with {
-			p.With = append(p.With, w.policy)
-		}
-		if other {
-			p.Limits = append(p.Limits, policy.Limit{Name: "extra", OnUnreachable: g.unreachable,
-				Limit: bucket.Limit{Count: 1e6, Per: time.Second, Burst: 1e6, OwnerLoss: g.limits[0].OwnerLoss}})
-		}
-		for i, l := range g.limits {
-			if other {
-				l.Count, l.Burst = max(1, l.Count/2), l.Burst/2
-			}
-			p.Limits = append(p.Limits, policy.Limit{Name: fmt.Sprint("l", i), Unit: g.unit, Limit: l, OnUnreachable: g.unreachable, Consistency: g.consistency})
-		}
-		if !slices.ContainsFunc(all, func(q policy.Policy) bool { return q.Name == p.Name }) {
-			all = append(all, p)
-		}
-	}
-	set, err := policy.NewSet(all...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return set
 }
 
 // newPolicies has every node hear of other policies, each at a time of its own within a second, again and again until the fleet ends.
@@ -324,128 +273,6 @@ func (f *fleet) check(m *member, g *fleetGroup) {
 	}
 }
 
-func (g *fleetGroup) request() policy.Request {
-	req := policy.Request{Policy: g.policy, Attributes: map[string]string{g.attr(): g.key}}
-	for _, w := range g.with {
-		req.Attributes[w.attr()] = w.key
-	}
-	return req
-}
-
-func (g *fleetGroup) attr() string {
-	if g.attribute == "" {
-		return "k"
-	}
-	return g.attribute
-}
-
-// moment is how long a debit may have been made before a fault and not be in the copy: an interval between snapshots, and
-// what one of them may take.
-const moment = bucket.Instant(200 * time.Millisecond)
-
-func (g *fleetGroup) admit(now bucket.Instant, degraded bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.admitted++
-	if degraded {
-		if g.ruled++; g.ruled == 1 {
-			g.firstRuled = now
-		}
-		g.lastRuled = now
-		for i, l := range g.limits {
-			if i == len(g.shares) {
-				g.shares = append(g.shares, newReference(l, 0))
-			}
-			g.shares[i].admit(now, 1, 0)
-		}
-	}
-	g.recent = append(g.recent, now)
-	for g.recent[0] < now-moment {
-		g.recent = g.recent[1:]
-	}
-	for _, r := range g.refs {
-		r.admit(now, 1, 0)
-	}
-}
-
-// fault allows what a loss of the owner may cost now, or within a moment: a fault takes a little time to be one. Nothing
-// of what the owner had debited is known if its copies are lost as well, and never is it more than a burst.
-func (g *fleetGroup) fault(now bucket.Instant, copies bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	unseen := int64(g.perSec*time.Duration(moment).Seconds()) + 1
-	for _, at := range g.recent {
-		if at >= now-moment {
-			unseen++
-		}
-	}
-	for i, l := range g.limits {
-		lost := unseen
-		if l.Burst >= 40 { // some of it may have been lent
-			lost += l.Burst / 4
-		}
-		if copies {
-			lost = l.Burst
-		}
-		if l.OwnerLoss == bucket.LossEmpty {
-			lost = 0
-		}
-		g.faulted[i] += min(lost, l.Burst)
-	}
-}
-
-// excess says how much more was admitted than faults and fallbacks allow, in tokens, of any limit.
-func (g *fleetGroup) excess() (excess int64) {
-	for i, over := range g.overs() {
-		g.mu.Lock()
-		excess = max(excess, over-g.faulted[i]-g.ruled)
-		g.mu.Unlock()
-	}
-	return max(excess, g.fallbackExcess())
-}
-
-// fallbackExcess returns how much more fallbacks have admitted than on_unreachable guarantees. All local shares
-// together are one bucket. A fault may renew some of them.
-func (g *fleetGroup) fallbackExcess() (excess int64) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	switch g.unreachable {
-	case policy.UnreachableAllow:
-		return 0
-	case policy.UnreachableDeny:
-		return g.ruled
-	}
-	for i, over := range oversOf(g.shares) {
-		excess = max(excess, over-g.faulted[i]-g.room)
-	}
-	return excess
-}
-
-// over is what was admitted too much, as the worst of the limits has it.
-func (g *fleetGroup) over() int64 { return slices.Max(g.overs()) }
-
-// overs is what was admitted too much, by limit, in tokens rounded up. An admission is seen when
-// its answer has come, and meanwhile a full bucket of the reference gains nothing: what flows in then is allowed.
-func (g *fleetGroup) overs() []int64 {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return oversOf(g.refs)
-}
-
-func oversOf(refs []*reference) []int64 {
-	overs := make([]int64, len(refs))
-	for i, r := range refs {
-		late := new(big.Int).Mul(big.NewInt(r.limit.Count), big.NewInt(int64(2*fleetLatest)))
-		least := new(big.Int).Add(r.low, late)
-		if least.Sign() >= 0 {
-			continue
-		}
-		up := new(big.Int).Add(least.Neg(least), new(big.Int).Sub(r.per, big.NewInt(1)))
-		overs[i] = up.Quo(up, r.per).Int64()
-	}
-	return overs
-}
-
 // settle waits until all living nodes agree on the list, and every partition is held once and by each its part; it returns
 // how long it took.
 func (f *fleet) settle() time.Duration {
@@ -476,41 +303,6 @@ func (f *fleet) settle() time.Duration {
 	}
 }
 
-// groupsOf makes the load of most runs: keys that are exhausted for good, keys that refill, and one that is hot.
-func fleetGroups() (groups []*fleetGroup) {
-	for i := range 20 {
-		groups = append(groups, &fleetGroup{policy: "hourly", key: fmt.Sprint(i), perSec: 5,
-			limits: []bucket.Limit{{Count: 1, Per: time.Hour, Burst: 10}}})
-	}
-	for i := range 10 {
-		groups = append(groups, &fleetGroup{policy: "both", key: fmt.Sprint(i), perSec: 20,
-			limits: []bucket.Limit{{Count: 10, Per: time.Second, Burst: 20}, {Count: 1, Per: time.Minute, Burst: 100}}})
-	}
-	for i := range 5 { // of these nothing may ever be admitted too much
-		groups = append(groups, &fleetGroup{policy: "exact", key: fmt.Sprint(i), perSec: 20, unreachable: policy.UnreachableDeny,
-			limits: []bucket.Limit{{Count: 5, Per: time.Second, Burst: 20, OwnerLoss: bucket.LossEmpty}}})
-	}
-	// Users are decided with their tenant and with the whole service, which are at other owners.
-	all := &fleetGroup{policy: "all", attribute: "s", idle: true, perSec: 160, key: "one",
-		limits: []bucket.Limit{{Count: 100, Per: time.Second, Burst: 200}}}
-	groups = append(groups, all)
-	for i := range 2 {
-		tenant := &fleetGroup{policy: "tenant", attribute: "t", idle: true, perSec: 80, key: fmt.Sprint(i),
-			limits: []bucket.Limit{{Count: 60, Per: time.Second, Burst: 30}, {Count: 1000, Per: time.Minute, Burst: 500}}}
-		groups = append(groups, tenant)
-		for j := range 4 {
-			groups = append(groups, &fleetGroup{policy: "user", key: fmt.Sprint(i, "-", j), perSec: 20, with: []*fleetGroup{tenant, all},
-				limits: []bucket.Limit{{Count: 15, Per: time.Second, Burst: 10}}})
-		}
-	}
-	return append(groups,
-		&fleetGroup{policy: "hot", key: "one", perSec: 1500,
-			limits: []bucket.Limit{{Count: 1000, Per: time.Second, Burst: 1000}}},
-		&fleetGroup{policy: "exacthot", key: "one", perSec: 300, unreachable: policy.UnreachableDeny,
-			limits: []bucket.Limit{{Count: 200, Per: time.Second, Burst: 400, OwnerLoss: bucket.LossEmpty}}},
-	)
-}
-
 func (f *fleet) report(what string) {
 	over := make(map[string]int64)
 	for _, g := range f.groups {
@@ -518,3 +310,173 @@ func (f *fleet) report(what string) {
 	}
 	f.t.Logf("%s: %d checks, %d degraded, %d failed; too much at most %v", what, f.checks.Load(), f.degraded.Load(), f.failed.Load(), over)
 }
+
+func (f *fleet) apply(text string) {
+	set, err := policy.Parse("test", []byte("{version: 1, "+text+"}"))
+	revision := f.revision.Add(1)
+	for _, m := range f.living() {
+		if err == nil {
+			err = m.SetPolicies(set, node.Source{Revision: revision})
+		}
+	}
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+// owned waits until every partition has an owner.
+func (f *fleet) owned() {
+	for {
+		owned, of := 0, 0
+		for _, m := range f.living() {
+			s := m.Stats()
+			owned, of = owned+s.OwnedPartitions, s.Partitions
+		}
+		if owned == of {
+			return
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+const shopPolicies = `
+version: 1
+policies:
+  plan: {key: [k], limits: {requests: {quota: 1000/month}}, tiers: {small: {limits: {requests: {quota: 10/month}}}}}
+  both: {key: [k], limits: {requests: 6000/min}, with: [plan]}
+  soft: {key: [k], limits: {requests: {quota: 500/month, overage: 100%}}}
+  direct: {key: [k], consistency: direct, limits: {requests: {quota: 1000/month}}}
+  closed: {key: [k], on_unreachable: deny, limits: {requests: {quota: 1000/month}}}
+  empty: {key: [k], on_owner_loss: empty, limits: {requests: {quota: 1000/month}}}
+  banning: {key: [k], block_for: 1m, limits: {requests: {quota: 1000/month}}}
+  queued: {key: [k], max_wait: 1s, limits: {requests: 6000/min}}
+  api: {key: [k], limits: [{quota: 1000/year}]} # as in newBackupFleet
+  busy: {key: [k], limits: {requests: 6000/min}}
+  slow: {key: [k], limits: {requests: {rate: 1/h, burst: 1000}}}
+  paced: {key: [k], limits: {requests: 60/min}}
+  partner: {key: [k], pausable: true, limits: {requests: 6000/min}}
+`
+
+// A shop is three nodes with enough ordinary customers to use allowances.
+type shop struct {
+	*fleet
+	traffic traffic
+	idle    atomic.Bool
+}
+
+func startNodes(t *testing.T, policies string, change func(*node.Config)) *shop {
+	set, err := policy.Parse("policies", []byte(policies))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := new(shop)
+	s.fleet = newFleet(t, 1, nil, func(c *node.Config) {
+		c.Policies = set
+		c.Deadline = 0
+		s.traffic.countOn(c)
+		if change != nil {
+			change(c)
+		}
+	})
+	for i := range 3 {
+		s.start(name(i))
+	}
+	s.settle()
+	time.Sleep(3 * time.Second)
+	return s
+}
+
+func newShop(t *testing.T, change func(*node.Config)) *shop {
+	s := startNodes(t, shopPolicies, change)
+	s.loading.Go(func() {
+		for i := 0; !s.stop.Load(); i++ {
+			time.Sleep(7 * ms)
+			for _, m := range s.ready() {
+				if !s.idle.Load() {
+					s.loading.Go(func() { _, _ = m.Allow(context.Background(), "busy", fmt.Sprint(i%60)) })
+				}
+			}
+		}
+	})
+	time.Sleep(2 * time.Second)
+	return s
+}
+
+func (s *shop) ask(m *member, name, key string, req policy.Request) policy.Decision {
+	s.t.Helper()
+	req.Policy = name
+	req.Attributes = map[string]string{"k": key, "tier": req.Attributes["tier"]}
+	d, err := m.Check(context.Background(), req)
+	if err != nil || d.Degraded {
+		s.t.Errorf("%s/%s at %s: %+v, %v", name, key, m.name, d, err)
+	}
+	return d
+}
+
+// warm checks a key twice at each node, and returns those whose second check is still unreported.
+func (s *shop) warm(name, key string) (holders []*member) {
+	for _, m := range s.ready() {
+		s.ask(m, name, key, policy.Request{})
+	}
+	time.Sleep(500 * ms)
+	for _, m := range s.ready() {
+		if s.ask(m, name, key, policy.Request{}).DecidedBy == policy.Lease {
+			holders = append(holders, m)
+		}
+	}
+	return holders
+}
+
+func (s *shop) mustWarm(name, key string) []*member {
+	s.t.Helper()
+	holders := s.warm(name, key)
+	if len(holders) != 2 {
+		s.t.Fatalf("%d nodes have an allowance for %s/%s, want 2", len(holders), name, key)
+	}
+	return holders
+}
+
+// wantLeft checks that a key of the policy plan admits exactly so much more.
+func (s *shop) wantLeft(m *member, key string, left int64) {
+	s.t.Helper()
+	if d := s.ask(m, "plan", key, policy.Request{Cost: left}); !d.Allowed || d.Remaining != 0 {
+		s.t.Errorf("%s: a cost of %d got %+v, want the last tokens", key, left, d)
+	}
+	for _, m := range s.ready() {
+		if s.ask(m, "plan", key, policy.Request{}).Allowed {
+			s.t.Errorf("%s: %s admits beyond the quota", key, m.name)
+		}
+	}
+}
+
+// newBackupFleet starts nodes with a yearly quota. They have disks only if there is a backup to restore.
+func newBackupFleet(t *testing.T, size int, backup []byte) *fleet {
+	policies, err := policy.Parse("limits", []byte("{version: 1, policies: {api: {key: [k], limits: [{quota: 1000/year}]}}}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	disks := make(map[string]*store.Store)
+	for i := 0; i < size && backup != nil; i++ {
+		dir := t.TempDir()
+		if _, err := store.Import(bytes.NewReader(backup), dir, nil); err != nil {
+			t.Fatal(err)
+		}
+		if disks[name(i)], err = store.Open(dir, nil); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { disks[name(i)].Close() })
+	}
+	f := newFleet(t, 1, nil, func(c *node.Config) {
+		c.Policies, c.Heal = policies, 30*time.Second
+		if disk := disks[c.Name]; disk != nil {
+			c.Store, c.Groups = disk, disk
+		}
+	})
+	for i := range size {
+		f.start(name(i))
+	}
+	f.settle()
+	return f
+}
+
+var cellHit = cell.Op{Verb: cell.Count, Amount: 1, Limit: cell.NoLimit, Life: 24 * time.Hour}

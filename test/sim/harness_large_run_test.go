@@ -328,3 +328,82 @@ func (r *largeRun) event(name string, faults bool, do func()) (c eventCost) {
 		c.checks, c.newDenied, c.lost, c.gap, c.noQuorum, (cpuTime() - cpu).Round(100*ms))
 	return c
 }
+
+func fewSeats(c *node.Config) {
+	c.MaxOwners = 3
+	c.Ring.Partitions = 13
+}
+
+// withGuests runs a scenario in a fleet with three owners and nine guests. Unless it is empty, a policy
+// revision is applied at a guest first.
+func withGuests(t *testing.T, revision string, scenario func(t *testing.T, r *largeRun, owners, guests []*instance)) {
+	machine.SkipRace(t)
+	synctest.Test(t, func(t *testing.T) {
+		r := newLargeRun(t, cmp.Or(*seed, 1), 12, fewSeats)
+		time.Sleep(5 * time.Second) // connections linger
+		owners, guests := r.roles()
+		if len(owners) != 3 || owners[0].zone == owners[1].zone {
+			t.Fatalf("%d owners, want one in each zone", len(owners))
+		}
+		if revision != "" {
+			a, err := guests[0].Apply(t.Context(), "limits", revision)
+			if err != nil || len(a.Nodes) != 12 || slices.ContainsFunc(a.Nodes, func(n policy.NodeEdition) bool { return !n.Has }) {
+				t.Fatalf("applied at %+v, %v; want all 12", a.Nodes, err)
+			}
+		}
+		scenario(t, r, owners, guests)
+	})
+}
+
+// admitting counts the instances that admit a request.
+func admitting(t *testing.T, at []*instance, req policy.Request) (n int) {
+	t.Helper()
+	for _, in := range at {
+		d, err := in.Check(t.Context(), req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if d.Allowed {
+			n++
+		}
+	}
+	return n
+}
+
+func (r *largeRun) isolate(side []*instance, lasts time.Duration) {
+	heal := r.partition(side)
+	time.Sleep(lasts)
+	heal()
+	time.Sleep(2 * time.Second)
+}
+
+// wantViewsOfAll checks that an operator at a guest hears from every instance.
+func (r *largeRun) wantViewsOfAll() {
+	_, guests := r.roles()
+	began, cpu := time.Now(), cpuTime()
+	statuses, reports := 0, 0
+	for _, m := range guests[0].Members(r.t.Context()) {
+		if m.Status != nil && m.Error == "" {
+			statuses++
+		}
+	}
+	o, err := guests[0].Overview(r.t.Context(), "")
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	for _, n := range o.Nodes {
+		if n.Error == "" {
+			reports++
+		}
+	}
+	r.t.Logf("members and overview: %v, and %v of CPU in the whole fleet", time.Since(began), cpuTime()-cpu)
+	if size := len(r.running()); statuses != size || reports != size {
+		r.t.Errorf("%d statuses and %d reports, want %d", statuses, reports, size)
+	}
+}
+
+// cpuTime is what this process has used, or 0 on systems that do not say.
+func cpuTime() time.Duration {
+	used, _ := machine.CPU()
+	return used
+}

@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"iter"
 	"log/slog"
 	"maps"
@@ -291,3 +292,13 @@ func (c *settingsCluster) isSettled() bool {
 	}
 	return open == c.partitions
 }
+
+func nodeNames(size int) (names []string) {
+	for i := range size {
+		names = append(names, fmt.Sprint("n", i+1))
+	}
+	return names
+}
+
+// Hangs makes a mount behave like a store.Store whose disk does not answer.
+func (m *mount) Hangs() bool { return m.hung.Load() }

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -271,4 +272,33 @@ func (o *settingsOracle) excuse(lost map[bucket.ID]uint64) {
 			return running[id] < max(anywhere[id], lost[id])
 		})
 	})
+}
+
+// wantAwaited fails unless the cluster waits for exactly these nodes, and says how to give them up.
+func (o *settingsOracle) wantAwaited(names ...string) {
+	o.t.Helper()
+	if got := o.awaited(); !slices.Equal(got, names) {
+		o.t.Fatalf("the data of %v is awaited, want %v", got, names)
+	}
+	var said string
+	for _, n := range o.running {
+		said += n.Status().Waits
+	}
+	for _, name := range names {
+		if !strings.Contains(said, "drossel members rm "+name) {
+			o.t.Errorf("no status names the command for %s: %q", name, said)
+		}
+	}
+}
+
+func (o *settingsOracle) wantChanges(want int) {
+	o.t.Helper()
+	if got := o.changeAll(o.names()...); got != want {
+		o.t.Errorf("%d changes were confirmed, want %d", got, want)
+	}
+}
+
+// owners returns the nodes that own any partition.
+func (o *settingsOracle) owners() []string {
+	return slices.DeleteFunc(o.names(), func(name string) bool { return o.running[name].Stats().Ownership.Open == 0 })
 }

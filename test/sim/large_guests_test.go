@@ -17,53 +17,12 @@ import (
 	"github.com/drossel-dev/drossel/transport/access"
 )
 
-func fewSeats(c *node.Config) {
-	c.MaxOwners = 3
-	c.Ring.Partitions = 13
-}
-
 const guestPolicies = `
 version: 1
 api_keys: {}
 policies:
   keyed: {key: [user], limits: {requests: 1000/s}}
 `
-
-// withGuests runs a scenario in a fleet with three owners and nine guests. Unless it is empty, a policy
-// revision is applied at a guest first.
-func withGuests(t *testing.T, revision string, scenario func(t *testing.T, r *largeRun, owners, guests []*instance)) {
-	machine.SkipRace(t)
-	synctest.Test(t, func(t *testing.T) {
-		r := newLargeRun(t, cmp.Or(*seed, 1), 12, fewSeats)
-		time.Sleep(5 * time.Second) // connections linger
-		owners, guests := r.roles()
-		if len(owners) != 3 || owners[0].zone == owners[1].zone {
-			t.Fatalf("%d owners, want one in each zone", len(owners))
-		}
-		if revision != "" {
-			a, err := guests[0].Apply(t.Context(), "limits", revision)
-			if err != nil || len(a.Nodes) != 12 || slices.ContainsFunc(a.Nodes, func(n policy.NodeEdition) bool { return !n.Has }) {
-				t.Fatalf("applied at %+v, %v; want all 12", a.Nodes, err)
-			}
-		}
-		scenario(t, r, owners, guests)
-	})
-}
-
-// admitting counts the instances that admit a request.
-func admitting(t *testing.T, at []*instance, req policy.Request) (n int) {
-	t.Helper()
-	for _, in := range at {
-		d, err := in.Check(t.Context(), req)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if d.Allowed {
-			n++
-		}
-	}
-	return n
-}
 
 func TestGuestsApplyRevocationsWithinASecond(t *testing.T) {
 	withGuests(t, guestPolicies, func(t *testing.T, r *largeRun, owners, guests []*instance) {

@@ -68,13 +68,6 @@ func (r *largeRun) inZone(zone string) []*instance {
 	return slices.DeleteFunc(r.running(), func(in *instance) bool { return in.zone != zone })
 }
 
-func (r *largeRun) isolate(side []*instance, lasts time.Duration) {
-	heal := r.partition(side)
-	time.Sleep(lasts)
-	heal()
-	time.Sleep(2 * time.Second)
-}
-
 // wantCheapIdling checks the connections and the frames of the busiest idle guest and owner.
 func (r *largeRun) wantCheapIdling() {
 	const seconds = 2
@@ -98,30 +91,5 @@ func (r *largeRun) wantCheapIdling() {
 		len(guests), guestLinks, guestFrames, len(owners), ownerLinks, ownerFrames)
 	if len(owners) != 31 || guestLinks > 35 || guestFrames > 10 || ownerFrames > 1000 {
 		r.t.Error("want guests with up to 35 and 10, and 31 owners with up to 1,000 frames")
-	}
-}
-
-// wantViewsOfAll checks that an operator at a guest hears from every instance.
-func (r *largeRun) wantViewsOfAll() {
-	_, guests := r.roles()
-	began, cpu := time.Now(), cpuTime()
-	statuses, reports := 0, 0
-	for _, m := range guests[0].Members(r.t.Context()) {
-		if m.Status != nil && m.Error == "" {
-			statuses++
-		}
-	}
-	o, err := guests[0].Overview(r.t.Context(), "")
-	if err != nil {
-		r.t.Fatal(err)
-	}
-	for _, n := range o.Nodes {
-		if n.Error == "" {
-			reports++
-		}
-	}
-	r.t.Logf("members and overview: %v, and %v of CPU in the whole fleet", time.Since(began), cpuTime()-cpu)
-	if size := len(r.running()); statuses != size || reports != size {
-		r.t.Errorf("%d statuses and %d reports, want %d", statuses, reports, size)
 	}
 }

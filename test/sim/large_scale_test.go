@@ -182,12 +182,6 @@ func (s *scaled) atMost(what string, got, bound float64) {
 	}
 }
 
-// cpuTime is what this process has used, or 0 on systems that do not say.
-func cpuTime() time.Duration {
-	used, _ := machine.CPU()
-	return used
-}
-
 // memoryInUse is the live heap and the stacks, in bytes.
 func memoryInUse() float64 {
 	runtime.GC()

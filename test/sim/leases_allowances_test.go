@@ -2,7 +2,6 @@ package sim
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,120 +18,10 @@ import (
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
-const shopPolicies = `
-version: 1
-policies:
-  plan: {key: [k], limits: {requests: {quota: 1000/month}}, tiers: {small: {limits: {requests: {quota: 10/month}}}}}
-  both: {key: [k], limits: {requests: 6000/min}, with: [plan]}
-  soft: {key: [k], limits: {requests: {quota: 500/month, overage: 100%}}}
-  direct: {key: [k], consistency: direct, limits: {requests: {quota: 1000/month}}}
-  closed: {key: [k], on_unreachable: deny, limits: {requests: {quota: 1000/month}}}
-  empty: {key: [k], on_owner_loss: empty, limits: {requests: {quota: 1000/month}}}
-  banning: {key: [k], block_for: 1m, limits: {requests: {quota: 1000/month}}}
-  queued: {key: [k], max_wait: 1s, limits: {requests: 6000/min}}
-  api: {key: [k], limits: [{quota: 1000/year}]} # as in newBackupFleet
-  busy: {key: [k], limits: {requests: 6000/min}}
-  slow: {key: [k], limits: {requests: {rate: 1/h, burst: 1000}}}
-  paced: {key: [k], limits: {requests: 60/min}}
-  partner: {key: [k], pausable: true, limits: {requests: 6000/min}}
-`
-
 const shopQuota = 1000
-
-// A shop is three nodes with enough ordinary customers to use allowances.
-type shop struct {
-	*fleet
-	traffic traffic
-	idle    atomic.Bool
-}
-
-func startNodes(t *testing.T, policies string, change func(*node.Config)) *shop {
-	set, err := policy.Parse("policies", []byte(policies))
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := new(shop)
-	s.fleet = newFleet(t, 1, nil, func(c *node.Config) {
-		c.Policies = set
-		c.Deadline = 0
-		s.traffic.countOn(c)
-		if change != nil {
-			change(c)
-		}
-	})
-	for i := range 3 {
-		s.start(name(i))
-	}
-	s.settle()
-	time.Sleep(3 * time.Second)
-	return s
-}
-
-func newShop(t *testing.T, change func(*node.Config)) *shop {
-	s := startNodes(t, shopPolicies, change)
-	s.loading.Go(func() {
-		for i := 0; !s.stop.Load(); i++ {
-			time.Sleep(7 * ms)
-			for _, m := range s.ready() {
-				if !s.idle.Load() {
-					s.loading.Go(func() { _, _ = m.Allow(context.Background(), "busy", fmt.Sprint(i%60)) })
-				}
-			}
-		}
-	})
-	time.Sleep(2 * time.Second)
-	return s
-}
-
-func (s *shop) ask(m *member, name, key string, req policy.Request) policy.Decision {
-	s.t.Helper()
-	req.Policy = name
-	req.Attributes = map[string]string{"k": key, "tier": req.Attributes["tier"]}
-	d, err := m.Check(context.Background(), req)
-	if err != nil || d.Degraded {
-		s.t.Errorf("%s/%s at %s: %+v, %v", name, key, m.name, d, err)
-	}
-	return d
-}
 
 // warmed is the usage that warm causes.
 const warmed = 6
-
-// warm checks a key twice at each node, and returns those whose second check is still unreported.
-func (s *shop) warm(name, key string) (holders []*member) {
-	for _, m := range s.ready() {
-		s.ask(m, name, key, policy.Request{})
-	}
-	time.Sleep(500 * ms)
-	for _, m := range s.ready() {
-		if s.ask(m, name, key, policy.Request{}).DecidedBy == policy.Lease {
-			holders = append(holders, m)
-		}
-	}
-	return holders
-}
-
-func (s *shop) mustWarm(name, key string) []*member {
-	s.t.Helper()
-	holders := s.warm(name, key)
-	if len(holders) != 2 {
-		s.t.Fatalf("%d nodes have an allowance for %s/%s, want 2", len(holders), name, key)
-	}
-	return holders
-}
-
-// wantLeft checks that a key of the policy plan admits exactly so much more.
-func (s *shop) wantLeft(m *member, key string, left int64) {
-	s.t.Helper()
-	if d := s.ask(m, "plan", key, policy.Request{Cost: left}); !d.Allowed || d.Remaining != 0 {
-		s.t.Errorf("%s: a cost of %d got %+v, want the last tokens", key, left, d)
-	}
-	for _, m := range s.ready() {
-		if s.ask(m, "plan", key, policy.Request{}).Allowed {
-			s.t.Errorf("%s: %s admits beyond the quota", key, m.name)
-		}
-	}
-}
 
 func TestOperationsSeeUnreportedUsage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

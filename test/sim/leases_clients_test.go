@@ -9,7 +9,6 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/api/drosselv1"
 )
@@ -95,19 +94,6 @@ func TestClientCloses(t *testing.T) {
 			t.Errorf("%d checks of 3 tokens were admitted and %d counted, and %d tokens are left", admitted, counted, left)
 		}
 	})
-}
-
-func (f *fleet) apply(text string) {
-	set, err := policy.Parse("test", []byte("{version: 1, "+text+"}"))
-	revision := f.revision.Add(1)
-	for _, m := range f.living() {
-		if err == nil {
-			err = m.SetPolicies(set, node.Source{Revision: revision})
-		}
-	}
-	if err != nil {
-		f.t.Fatal(err)
-	}
 }
 
 // TestClientLeaseFollowsChanges checks that a client with a full lease soon stops admitting requests that a node

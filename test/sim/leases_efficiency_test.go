@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
-	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // least and most are what a figure must reach, or must not pass. Zero asks for nothing.
@@ -102,13 +101,6 @@ func TestLeaseEfficiency(t *testing.T) {
 			})
 		})
 	}
-}
-
-// figures marks a long test that measures, and to which the race detector adds nothing.
-func figures(t *testing.T) {
-	t.Helper()
-	machine.SkipRace(t)
-	machine.Heavy(t)
 }
 
 // TestSmallBurstsAreRarelyLeased measures, for the documentation, where leases do not help: with bursts that are

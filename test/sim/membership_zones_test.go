@@ -2,11 +2,8 @@ package sim
 
 import (
 	"context"
-	"fmt"
 	"maps"
-	"math/rand/v2"
 	"slices"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -253,91 +250,6 @@ func TestZonesOnDisk(t *testing.T) {
 				t.Errorf("%d of %d keys are closed", closed, quotaKeys)
 			}
 		})
-	}
-}
-
-// randomZones puts the nodes of a random run into three zones in turn. A later start may be in any zone, or in none.
-type randomZones struct {
-	mu     sync.Mutex
-	random *rand.Rand
-	of     map[string]string
-}
-
-func newRandomZones(seed uint64) *randomZones {
-	return &randomZones{random: rand.New(rand.NewPCG(seed, 14)), of: map[string]string{}}
-}
-
-func (z *randomZones) configure(c *node.Config) {
-	z.mu.Lock()
-	defer z.mu.Unlock()
-	zones := []string{"a", "b", "c", ""}
-	if _, known := z.of[c.Name]; !known {
-		z.of[c.Name] = zones[len(z.of)%3]
-	} else if z.random.IntN(3) == 0 {
-		z.of[c.Name] = zones[z.random.IntN(len(zones))]
-	}
-	c.Zone = z.of[c.Name]
-}
-
-// addLosses inserts the loss of a zone before every other upset. It may cost what one crash does.
-func (z *randomZones) addLosses(upsets []upset) (all []upset) {
-	for i, u := range upsets {
-		if i%2 == 0 {
-			zone, cut := string(rune('a'+z.random.IntN(3))), z.random.IntN(3) == 0
-			away := time.Duration(z.random.Float64() * float64(3*time.Second))
-			all = append(all, upset{
-				name: fmt.Sprintf("loss of zone %s (cut: %v)", zone, cut), harms: true,
-				do: func(f *fleet) { z.lose(f, zone, cut, away) },
-			})
-		}
-		all = append(all, u)
-	}
-	return all
-}
-
-// lose crashes or cuts off all nodes of a zone for some time, unless the others would have no quorum.
-func (z *randomZones) lose(f *fleet, zone string, cut bool, away time.Duration) {
-	var names []string
-	z.mu.Lock()
-	for _, m := range f.living() {
-		if z.of[m.name] == zone {
-			names = append(names, m.name)
-		}
-	}
-	z.mu.Unlock()
-	if len(names) == 0 || 2*len(names) >= len(f.living()) {
-		return
-	}
-	f.fault(false)
-	if cut {
-		heal := f.cut(names...)
-		time.Sleep(away)
-		f.fault(false)
-		heal()
-		return
-	}
-	for _, name := range names {
-		f.crash(name)
-	}
-	time.Sleep(away)
-	for _, name := range names {
-		f.start(name)
-	}
-}
-
-// judge wants every replica of an owner with a zone in another zone, if there is one.
-func (z *randomZones) judge(f *fleet) {
-	living := f.living()
-	for _, m := range living {
-		elsewhere := func(name string) bool { return z.of[name] != "" && z.of[name] != z.of[m.name] }
-		if z.of[m.name] == "" || !slices.ContainsFunc(living, func(o *member) bool { return elsewhere(o.name) }) {
-			continue
-		}
-		for _, p := range m.Partitions() {
-			if p.Here == "open" && !elsewhere(p.CopyAt) {
-				f.t.Errorf("partition %d of %s has its replica at %q; the zones are %v", p.Partition, m.name, p.CopyAt, z.of)
-			}
-		}
 	}
 }
 

@@ -12,42 +12,11 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/store"
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const backupKeys = 300
-
-// newBackupFleet starts nodes with a yearly quota. They have disks only if there is a backup to restore.
-func newBackupFleet(t *testing.T, size int, backup []byte) *fleet {
-	policies, err := policy.Parse("limits", []byte("{version: 1, policies: {api: {key: [k], limits: [{quota: 1000/year}]}}}"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	disks := make(map[string]*store.Store)
-	for i := 0; i < size && backup != nil; i++ {
-		dir := t.TempDir()
-		if _, err := store.Import(bytes.NewReader(backup), dir, nil); err != nil {
-			t.Fatal(err)
-		}
-		if disks[name(i)], err = store.Open(dir, nil); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { disks[name(i)].Close() })
-	}
-	f := newFleet(t, 1, nil, func(c *node.Config) {
-		c.Policies, c.Heal = policies, 30*time.Second
-		if disk := disks[c.Name]; disk != nil {
-			c.Store, c.Groups = disk, disk
-		}
-	})
-	for i := range size {
-		f.start(name(i))
-	}
-	f.settle()
-	return f
-}
 
 // chargeBackupKeys charges each key its number, and expects that this is the given round of doing so.
 func chargeBackupKeys(t *testing.T, f *fleet, round int64) {

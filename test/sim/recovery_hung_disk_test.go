@@ -9,9 +9,6 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// Hangs makes a mount behave like a store.Store whose disk does not answer.
-func (m *mount) Hangs() bool { return m.hung.Load() }
-
 // setHung makes disks hang or recover, and waits until the partitions have followed.
 func (o *settingsOracle) setHung(hung bool, names ...string) {
 	for _, name := range names {
@@ -22,11 +19,6 @@ func (o *settingsOracle) setHung(hung bool, names ...string) {
 		time.Sleep(10 * time.Second)
 	}
 	synctest.Wait()
-}
-
-// owners returns the nodes that own any partition.
-func (o *settingsOracle) owners() []string {
-	return slices.DeleteFunc(o.names(), func(name string) bool { return o.running[name].Stats().Ownership.Open == 0 })
 }
 
 func TestHungDisksGiveUpTheirPartitions(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,18 +21,6 @@ var sevenNodes = []string{"n1", "n2", "n3", "n4", "n5", "n6", "n7"}
 func newSeven(t *testing.T, seed uint64) *lives {
 	t.Helper()
 	return newQuotasAt(t, seed, sevenNodes, func(c *node.Config) { c.Forget = time.Hour })
-}
-
-func (l *lives) eachKey(do func(key string) error) {
-	var all sync.WaitGroup
-	for i := range quotaKeys {
-		all.Go(func() {
-			if err := do(fmt.Sprint("k", i)); err != nil {
-				l.t.Error(err)
-			}
-		})
-	}
-	all.Wait()
 }
 
 func (l *lives) refundAll(at string, tokens int64) {

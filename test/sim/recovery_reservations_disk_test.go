@@ -1,12 +1,10 @@
 package sim
 
 import (
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,40 +31,6 @@ func newQuotasWithDirs(t *testing.T) *lives {
 		c.Heal = quotaHeal
 		c.Groups = dirDisk{c.Groups.(*groupDisk), dirs[c.Name]}
 	})
-}
-
-// reserveAll reserves 100 tokens of each key at n1, and returns a function that settles them all at a node.
-func (l *lives) reserveAll(begin bool, life time.Duration) (settle func(at string, tokens int64)) {
-	return l.reserveAllAt("n1", begin, life)
-}
-
-func (l *lives) reserveAllAt(name string, begin bool, life time.Duration) (settle func(at string, tokens int64)) {
-	var ids sync.Map
-	l.eachKey(func(key string) error {
-		req := policy.ReserveRequest{Begin: begin, Life: life, Known: map[string]int64{"tokens": 100}}
-		req.Policy = "llm"
-		req.Key = key
-		r, err := l.get(name).Reserve(l.t.Context(), req)
-		ids.Store(key, r.ID)
-		return err
-	})
-	return func(at string, tokens int64) {
-		l.eachKey(func(key string) error {
-			id, _ := ids.Load(key)
-			_, err := l.get(at).Settle(l.t.Context(), id.(string), map[string]int64{"tokens": tokens})
-			return err
-		})
-	}
-}
-
-// stopCutOff stops nodes gracefully, although they cannot hand anything off.
-func (l *lives) stopCutOff(names ...string) {
-	for _, name := range names {
-		ctx, cancel := context.WithTimeout(l.t.Context(), time.Second)
-		_ = l.get(name).Leave(ctx)
-		cancel()
-		l.crash(name)
-	}
 }
 
 // TestReservationsSurviveRestarts: wherever usage comes back from a disk, its reservations and request IDs do too.

@@ -2,11 +2,7 @@ package sim
 
 import (
 	"cmp"
-	"context"
-	"errors"
-	"flag"
 	"fmt"
-	"iter"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -15,177 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/test/machine"
 )
-
-// groupDisk is what a node has on disk of groups, and its next process finds.
-type groupDisk struct {
-	mu      sync.Mutex
-	batches []node.Batch
-	roster  node.Roster
-	full    bool // or the process is dead, and writes nothing more
-}
-
-var errDiskFull = errors.New("no space left on device")
-
-func (d *groupDisk) Batches(do func(node.Batch) error) error {
-	d.mu.Lock()
-	all := slices.Clone(d.batches)
-	d.mu.Unlock()
-	for _, b := range all {
-		if err := do(b); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (d *groupDisk) KeepBatches(some []node.Batch) (bool, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.full {
-		return false, errDiskFull
-	}
-	d.batches = append(d.batches, some...)
-	return len(d.batches) > 500, nil
-}
-
-func (d *groupDisk) KeepAllBatches(all iter.Seq[node.Batch]) error {
-	some := slices.Collect(all)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.full {
-		return errDiskFull
-	}
-	d.batches = some
-	return nil
-}
-
-func (d *groupDisk) Roster() (node.Roster, error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.roster, nil
-}
-
-func (d *groupDisk) KeepRoster(r node.Roster) error {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.full {
-		return errDiskFull
-	}
-	d.roster = r
-	return nil
-}
-
-func (d *groupDisk) fill(full bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.full = full
-}
-
-// lives is a cluster with disks that all nodes of end, and start again.
-type lives struct {
-	*fleet
-	disks  map[string]*groupDisk
-	expect int
-}
-
-const durableYAML = `
-version: 1
-policies:
-  month: {key: [k], limits: [{quota: 1000/month}]}
-  hour: {key: [k], limits: [{rate: 1000/h}]}
-  log: {key: [k], limits: [{rate: 500/h, algorithm: sliding_window}]}
-  first: {key: [k], limits: [{rate: 1000/2h, algorithm: first_hit_window}]}
-  said: {key: [k], limits: [{rate: 60/min, burst: 1000, durable: true}]}
-  short: {key: [k], limits: [{rate: 1000/min}]}
-  window: {key: [k], limits: [{rate: 2000/s, algorithm: sliding_window}]}
-`
-
-func newLives(t *testing.T, seed uint64) *lives {
-	t.Helper()
-	set, err := policy.Parse("limits.yaml", []byte(durableYAML))
-	if err != nil {
-		t.Fatal(err)
-	}
-	l := &lives{disks: map[string]*groupDisk{}}
-	l.fleet = newFleet(t, seed, nil, func(c *node.Config) {
-		c.Policies, c.PolicySource = set, node.Source{}
-		if l.disks[c.Name] == nil {
-			l.disks[c.Name] = new(groupDisk)
-		}
-		c.Groups, c.Expect = l.disks[c.Name], l.expect
-	})
-	return l
-}
-
-// begin starts nodes, all at the same time, and tells them how many they are.
-func (l *lives) begin(names ...string) {
-	l.t.Helper()
-	l.beginTold(len(names), names...)
-}
-
-// beginTold starts nodes that are told to expect so many; 0 is that they aren't told.
-func (l *lives) beginTold(expect int, names ...string) {
-	l.t.Helper()
-	l.expect = expect
-	l.mu.Lock()
-	clear(l.nodes)
-	l.mu.Unlock()
-	for _, name := range names {
-		if l.disks[name] == nil {
-			l.disks[name] = new(groupDisk)
-		}
-	}
-	var starting sync.WaitGroup
-	for _, name := range names {
-		starting.Go(func() { l.start(name) })
-		time.Sleep(10 * time.Millisecond)
-	}
-	starting.Wait()
-}
-
-func (l *lives) ask(name, policyName, key string, cost int64) policy.Decision {
-	l.t.Helper()
-	d, err := l.get(name).Check(context.Background(), policy.Request{
-		Policy: policyName, Key: key, Cost: cost, CheckOnly: cost == 0,
-	})
-	if err != nil {
-		l.t.Fatal(err)
-	}
-	return d
-}
-
-// kill ends all nodes without a word, at the same moment.
-func (l *lives) kill() {
-	for _, d := range l.disks {
-		d.fill(true)
-	}
-	for _, m := range l.living() {
-		l.crash(m.name)
-	}
-	for _, d := range l.disks {
-		d.fill(false)
-	}
-}
-
-var durablePolicies = []string{"month", "hour", "log", "first", "said"}
-
-// spend takes tokens of keys of all policies at any nodes, and returns what of each was admitted.
-func (l *lives) spend(r *rand.Rand, checks int) map[string]int64 {
-	admitted := map[string]int64{}
-	living := l.living()
-	for range checks {
-		p, key, cost := durablePolicies[r.IntN(len(durablePolicies))], fmt.Sprint("k", r.IntN(20)), 1+r.Int64N(3)
-		if d := l.ask(living[r.IntN(len(living))].name, p, key, cost); d.Allowed && !d.Degraded {
-			admitted[p+"/"+key] += cost
-		}
-		time.Sleep(time.Duration(r.IntN(3)) * time.Millisecond)
-	}
-	return admitted
-}
 
 // TestFullClusterRestart stops all nodes, gracefully in turn or all at once, and restarts them in another order
 // with one disk lost. All usage of durable limits before the last write must survive, and only later usage may
@@ -236,8 +64,6 @@ func TestFullClusterRestart(t *testing.T) {
 		}
 	}
 }
-
-var manyLives = flag.Int("lives", 0, "how many clusters TestRepeatedClusterRestarts has end and start again; 0 is a few")
 
 // TestRepeatedClusterRestarts stops a cluster repeatedly, gracefully or not. Each time a disk is lost, or a node
 // misses one run and returns with stale data. The recorded usage must be at least what was written, and at most

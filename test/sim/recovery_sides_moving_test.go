@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -119,26 +118,5 @@ func TestLateMajorityReopensLimits(t *testing.T) {
 			t.Logf("%+v", c)
 			l.useAll("n1", "closed", 1)
 		})
-	}
-}
-
-// separate cuts the links between sides, and heals all others. Gossip notices a second later.
-func (l *lives) separate(sides []string) {
-	sideOf := func(name string) int {
-		return slices.IndexFunc(sides, func(side string) bool { return strings.Contains(side, name[1:]) })
-	}
-	for _, a := range fiveNodes {
-		for _, b := range fiveNodes {
-			if a == b {
-				continue
-			}
-			isCut := sideOf(a) != sideOf(b)
-			if isCut {
-				l.network.Cut(a, b)
-			} else {
-				l.network.Heal(a, b)
-			}
-			time.AfterFunc(time.Second, func() { l.roster.see(a, b, isCut) })
-		}
 	}
 }

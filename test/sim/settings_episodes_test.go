@@ -2,10 +2,7 @@ package sim
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
-	"maps"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,9 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/table"
-	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/store"
 )
 
@@ -108,15 +103,6 @@ func TestLastMemberRestarts(t *testing.T) {
 	})
 }
 
-// powerOff kills all nodes, and returns their names.
-func (h *history) powerOff() []string {
-	time.Sleep(crashBound)
-	names := h.names()
-	h.kill(names...)
-	time.Sleep(deadAfter + time.Second)
-	return names
-}
-
 // newName returns the name of a new node with an empty disk.
 func (h *history) newName() string {
 	name := fmt.Sprint("n", len(h.dirs)+1)
@@ -162,14 +148,6 @@ func (r register[T]) with(earlier register[T], prevails T) register[T] {
 		return append(r, prevails)
 	}
 	return r
-}
-
-// meet starts all nodes, and gives them the time to merge.
-func (h *history) meet() {
-	h.isolate()
-	h.start(h.stopped()...)
-	h.settle()
-	time.Sleep(3 * time.Second)
 }
 
 func (h *history) emptySeed() {
@@ -263,33 +241,6 @@ func (h *history) returnToMinority() {
 	h.spendAll(names[1:]...)
 	h.kill(names[1:]...)
 	h.isolate()
-}
-
-// withStore copies the disk of a stopped node into a real data directory, calls change, and copies it back.
-func (h *history) withStore(name string, change func(dir string) error) {
-	must := func(errs ...error) {
-		h.t.Helper()
-		if err := errors.Join(errs...); err != nil {
-			h.t.Fatal(err)
-		}
-	}
-	d, dir := h.dirs[name], h.t.TempDir()
-	s, err := store.Open(dir, nil)
-	must(err)
-	_, err = s.KeepBatches(d.batches)
-	must(err, s.KeepClusterVersion(node.LatestClusterVersion), s.KeepRoster(d.roster))
-	must(s.KeepEntries(slices.Collect(maps.Values(d.entries))), s.Close(), change(dir))
-
-	s, err = store.Open(dir, nil)
-	must(err)
-	d.entries, d.batches = nil, nil
-	entries, err := s.Entries(bucket.ID{}, math.MaxInt)
-	must(err, d.KeepEntries(entries))
-	d.roster, err = s.Roster()
-	must(err, s.Batches(func(b node.Batch) error {
-		d.batches = append(d.batches, b)
-		return nil
-	}), s.Close())
 }
 
 // backUp returns a function that imports the cluster's present state into the disk of a stopped node.

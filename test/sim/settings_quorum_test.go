@@ -3,7 +3,6 @@ package sim
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,37 +11,6 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/table"
 )
-
-func nodeNames(size int) (names []string) {
-	for i := range size {
-		names = append(names, fmt.Sprint("n", i+1))
-	}
-	return names
-}
-
-// wantAwaited fails unless the cluster waits for exactly these nodes, and says how to give them up.
-func (o *settingsOracle) wantAwaited(names ...string) {
-	o.t.Helper()
-	if got := o.awaited(); !slices.Equal(got, names) {
-		o.t.Fatalf("the data of %v is awaited, want %v", got, names)
-	}
-	var said string
-	for _, n := range o.running {
-		said += n.Status().Waits
-	}
-	for _, name := range names {
-		if !strings.Contains(said, "drossel members rm "+name) {
-			o.t.Errorf("no status names the command for %s: %q", name, said)
-		}
-	}
-}
-
-func (o *settingsOracle) wantChanges(want int) {
-	o.t.Helper()
-	if got := o.changeAll(o.names()...); got != want {
-		o.t.Errorf("%d changes were confirmed, want %d", got, want)
-	}
-}
 
 func TestMinorityChangesNoSettings(t *testing.T) {
 	for name, fail := range map[string]func(o *settingsOracle){
