@@ -3,6 +3,19 @@
 // while members join, leave, crash, pause and are partitioned, and compares the admitted requests
 // with the guarantees.
 //
+// The prefix of a file names its topic:
+//
+//	harness_     shared helpers: processes, the HTTP client, load, releases, Redis, gateways
+//	daemon_      commands, flags, listeners, access control, monitoring and the dashboard
+//	cluster_     forming, scaling and operating a cluster; its background jobs; embedded fleets
+//	faults_      crashes, pauses, network partitions, full disks, Redis outages, and the soak
+//	billing_     usage events, credits, notifications, and large numbers of customers
+//	compat_      released versions: their nodes, data, clients and output; upgrades and rollbacks
+//	clients_     Go, Node.js, Python and third-party clients; middleware; outgoing calls
+//	gateways_    Envoy, nginx and other gateways with the shipped configurations
+//	llm_         the proxy for language models, with SDKs and coding agents
+//	manual_      the commands, policies and programs of the README, the manual and the examples
+//
 // The binary is built once per run, with the race detector if the tests use it, and once more
 // without it for tests that need nodes at full speed. Tests that need released versions build them
 // from git's history. Every process listens on free ports and is stopped through its own handle.

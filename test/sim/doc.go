@@ -13,6 +13,16 @@
 // admissions in their true order, by the clock of the key's owner. The bucket may go negative: its
 // lowest level is the worst over-admission in any interval.
 //
+// The prefix of a file names its topic:
+//
+//	harness_     clusters, fleets, disks, faults and oracles; their own tests, and the mutants
+//	accounting_  what is admitted and charged: usage, reservations, refunds, queues, slots
+//	leases_      decisions without the owner: leases, allowances and cached denials
+//	recovery_    usage after crashes, restarts, network partitions, disk failures and restores
+//	membership_  founding, joining, leaving, rollouts, zones and cluster versions
+//	settings_    overrides, API keys and customers under faults
+//	large_       hundreds of instances, non-voting members, and measurements at scale
+//
 // The package does not control the order in which goroutines run within one instant. A seed
 // therefore reproduces the faults and the load, but not always the interleaving, so run a new or
 // changed test with -count=100. Real sockets and processes are tested in test/e2e.
