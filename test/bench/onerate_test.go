@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -25,37 +26,40 @@ func BenchmarkOneRate(b *testing.B) {
 	for _, instances := range []int{3, 10} {
 		b.Run(fmt.Sprint("go-", instances), func(b *testing.B) {
 			work := fmt.Sprintf("`Limit` on %d instances", instances)
-			comparison{work, "redis_rate", startGoSites(b, instances), 4 * time.Second}.run(b, 200, 2000)
+			c := comparison{work, "redis_rate", startGoSites(b, instances), 4 * time.Second}
+			c.run(b, siteLoad{perSecond: 200}, siteLoad{perSecond: 2000},
+				siteLoad{perSecond: 200, abuser: true}, siteLoad{perSecond: 200, pages: true})
 		})
 	}
 	b.Run("express", func(b *testing.B) {
 		sites := startApps(b, "node", installedApp(b, "app.js"))
-		comparison{"Express with three daemons", "rate-limiter-flexible", sites, 10 * time.Second}.run(b, 500)
+		comparison{"Express with three daemons", "rate-limiter-flexible", sites, 10 * time.Second}.run(b, siteLoad{perSecond: 500})
 	})
 	b.Run("fastapi", func(b *testing.B) {
 		sites := startApps(b, installedApp(b, "venv/bin/python"), installedApp(b, "app.py"))
-		comparison{"FastAPI with three daemons", "limits", sites, 4 * time.Second}.run(b, 300)
+		comparison{"FastAPI with three daemons", "limits", sites, 4 * time.Second}.run(b, siteLoad{perSecond: 300})
 	})
 }
 
-func (c comparison) run(b *testing.B, rates ...int) {
+func (c comparison) run(b *testing.B, loads ...siteLoad) {
 	b.Run("idle", func(b *testing.B) {
 		runIdle(b, 3*time.Second) // the last partitions are still moving
 		ours, theirs := c.sites[0].all(), c.sites[1].all()
 		recordIdleCPU(b, c.work+", idle: CPU", c.rival, ours, theirs)
 		recordAnonymousMemory(b, "its anonymous memory", c.rival, ours, theirs)
 	})
-	for _, rate := range rates {
-		b.Run(fmt.Sprint("rate=", rate), func(b *testing.B) { c.load(b, rate) })
+	for _, load := range loads {
+		name, _ := load.name()
+		b.Run(name, func(b *testing.B) { c.measure(b, load) })
 	}
 }
 
-// load measures the sites at a rate of requests. Nothing is deducted for idling, which is much of the cost
+// measure measures the sites under a load. Nothing is deducted for idling, which is much of the cost
 // of a small service.
-func (c comparison) load(b *testing.B, rate int) {
+func (c comparison) measure(b *testing.B, load siteLoad) {
 	var traffic [len(c.sites)]*visitors
 	_ = inParallel(len(c.sites), func(i int) error { // a cold process may miss deadlines
-		traffic[i] = newVisitors(rate)
+		traffic[i] = newVisitors(load)
 		_, err := traffic[i].send(c.sites[i].instances, c.warmUp)
 		return err
 	})
@@ -63,6 +67,9 @@ func (c comparison) load(b *testing.B, rate int) {
 	var cpu, appCPU [len(c.sites)][]float64
 	for b.Loop() {
 		for i, s := range c.sites {
+			if load.abuser && s != c.sites[2] { // the last site has no limiter
+				s.exhaust(b)
+			}
 			s.serve(b, traffic[i], visitLeadIn)
 			total, inApps := s.serve(b, traffic[i], visitSlice)
 			all[i] = append(all[i], total)
@@ -75,13 +82,27 @@ func (c comparison) load(b *testing.B, rate int) {
 		b.ReportMetric(median(cpu[i]), s.apps.name+"-cpu-µs/request")
 		b.ReportMetric(median(all[i].latencies(0.5)), s.apps.name+"-p50-ms")
 	}
-	work := fmt.Sprintf("%s, %d a second: CPU for a request", c.work, rate)
+	_, description := load.name()
+	work := fmt.Sprintf("%s, %s: CPU for a request", c.work, description)
 	b.ReportMetric(record(b, work, c.rival, " µs", cpu[0], cpu[1]), "cpu-drossel/redis")
 	if len(c.sites[0].servers.daemons) > 0 {
 		b.ReportMetric(record(b, "its CPU in the app alone", c.rival, " µs", appCPU[0], appCPU[1]), "app-cpu-drossel/redis")
 	}
 	record(b, "its added latency", c.rival, " ms", addedLatencies(all[0], all[2]), addedLatencies(all[1], all[2]))
 	recordAnonymousMemory(b, "its anonymous memory", c.rival, c.sites[0].all(), c.sites[1].all())
+}
+
+// exhaust sends requests of the abuser until one is denied. Its bucket has refilled during the other sites' turns.
+func (s *site) exhaust(b *testing.B) {
+	for i := range 1000 {
+		switch err := s.instances[i%len(s.instances)](requestFrom(abuserAddress)); {
+		case errors.Is(err, errOverLimit):
+			return
+		case err != nil:
+			b.Fatalf("%s: %v", s.apps.name, err)
+		}
+	}
+	b.Fatalf("%s does not deny the abuser", s.apps.name)
 }
 
 // serve sends requests for d. The results have the CPU time of all processes, and of the apps alone.

@@ -3,6 +3,7 @@ package bench
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -17,17 +18,45 @@ var visitSizes = [...]struct{ requests, addresses int }{
 // A visit is an address, and the number of requests that it has yet to send.
 type visit struct{ address, left int }
 
-// visitors generate the requests of a public site. Each sends about one a second, and is replaced by a
-// new address when its visit ends. All visitors with the same rate send the same requests.
+// A siteLoad is a rate of requests, and how they are spread over addresses.
+type siteLoad struct {
+	perSecond int
+	// pages lets each visitor send pageRequests a second instead of one, as a browser does that loads pages.
+	pages bool
+	// abuser lets one more address, which is far above its limit, send one in abuserOneIn requests.
+	abuser bool
+}
+
+const (
+	pageRequests  = 20
+	abuserOneIn   = 20
+	abuserAddress = 0 // no visitor has it
+)
+
+// name returns the name of the load's benchmark, and its description in the table.
+func (l siteLoad) name() (benchmark, description string) {
+	rate := fmt.Sprintf("%d a second", l.perSecond)
+	switch {
+	case l.pages:
+		return "pages", fmt.Sprintf("%s, %d from each visitor", rate, pageRequests)
+	case l.abuser:
+		return "abuser", rate + ", with one abuser"
+	}
+	return fmt.Sprint("rate=", l.perSecond), rate
+}
+
+// visitors generate the requests of a public site. Each is replaced by a new address when its visit ends.
+// All visitors with the same load send the same requests.
 type visitors struct {
+	siteLoad
 	random    *rand.Rand
 	sizes     []int
-	active    []visit // as many as there are requests in a second
+	active    []visit
 	addresses int
 }
 
-func newVisitors(perSecond int) *visitors {
-	v := &visitors{random: rand.New(rand.NewPCG(1, 2))}
+func newVisitors(load siteLoad) *visitors {
+	v := &visitors{siteLoad: load, random: rand.New(rand.NewPCG(1, 2))}
 	var remainders []int // of visits that are in progress, among which the long ones are more frequent
 	for _, size := range visitSizes {
 		for range size.addresses {
@@ -37,7 +66,11 @@ func newVisitors(perSecond int) *visitors {
 			}
 		}
 	}
-	for range perSecond {
+	active := load.perSecond
+	if load.pages {
+		active /= pageRequests
+	}
+	for range active {
 		v.active = append(v.active, v.newVisit(remainders))
 	}
 	return v
@@ -48,19 +81,26 @@ func (v *visitors) newVisit(sizes []int) visit {
 	return visit{v.addresses, sizes[v.random.IntN(len(sizes))]}
 }
 
-func (v *visitors) nextRequest() string {
+func requestFrom(address int) string {
+	return "GET / HTTP/1.1\r\nHost: a.example\r\nX-Forwarded-For: " + customerAddress(address) + "\r\n\r\n"
+}
+
+func (v *visitors) nextAddress() int {
+	if v.abuser && v.random.IntN(abuserOneIn) == 0 {
+		return abuserAddress
+	}
 	next := &v.active[v.random.IntN(len(v.active))]
 	if next.left == 0 {
 		*next = v.newVisit(v.sizes)
 	}
 	next.left--
-	return "GET / HTTP/1.1\r\nHost: a.example\r\nX-Forwarded-For: " + customerAddress(next.address) + "\r\n\r\n"
+	return next.address
 }
 
 // send sends requests for d, at random times and to random instances, without waiting for earlier answers.
 // A denial is no error.
 func (v *visitors) send(instances []func(request string) error, d time.Duration) (sum served, err error) {
-	perSecond := float64(len(v.active))
+	perSecond := float64(v.perSecond)
 	sum.checks = int(perSecond * d.Seconds())
 	sum.latencies = make([]time.Duration, sum.checks)
 	errs := make([]error, sum.checks)
@@ -70,7 +110,7 @@ func (v *visitors) send(instances []func(request string) error, d time.Duration)
 	for i := range sum.checks {
 		due = due.Add(time.Duration(v.random.ExpFloat64() / perSecond * float64(time.Second)))
 		<-time.After(time.Until(due))
-		instance, request := instances[v.random.IntN(len(instances))], v.nextRequest()
+		instance, request := instances[v.random.IntN(len(instances))], requestFrom(v.nextAddress())
 		calls.Go(func() {
 			sent := time.Now()
 			if err := instance(request); !errors.Is(err, errOverLimit) {
