@@ -7,6 +7,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/lease"
 	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
 	"github.com/drossel-dev/drossel/node/internal/base/shardmap"
 	"github.com/drossel-dev/drossel/node/internal/cluster/peers"
 	"github.com/drossel-dev/drossel/transport"
@@ -18,7 +19,9 @@ type Cache struct {
 	entries  shardmap.Map[*entry]
 	count    atomic.Int64
 	requests atomic.Uint64 // the last request number
-	wake     chan struct{} // signals that the cache is no longer empty
+
+	added     clock.Wake // signals that the cache is no longer empty
+	requested clock.Wake // signals a request in an outbox
 
 	// Sent counts the lease requests sent to owners.
 	Sent atomic.Uint64
@@ -28,7 +31,9 @@ type Cache struct {
 const maxEntries = 1 << 16
 
 // New returns an empty Cache.
-func New(cfg Config) *Cache { return &Cache{cfg: cfg, wake: make(chan struct{}, 1)} }
+func New(cfg Config) *Cache {
+	return &Cache{cfg: cfg, added: make(clock.Wake, 1), requested: make(clock.Wake, 1)}
+}
 
 // A Key identifies a bucket that another node owns, and the limits that this node checks it
 // against.
@@ -190,10 +195,8 @@ func (c *Cache) learn(from *peers.Peer, k *Key, cost int64, a *transport.Answer,
 		e = &entry{Key: *k, About: *about, owner: from}
 		e.Terms = lease.TermsOf(k.Group.Limits())
 		s.Put(k.ID, e)
-		c.count.Add(1)
-		select {
-		case c.wake <- struct{}{}:
-		default:
+		if c.count.Add(1) == 1 {
+			c.added.Send()
 		}
 	}
 	e.Told(now, k.Group.Limits(), cost, a.Decision, int(a.Which), a.Deny)

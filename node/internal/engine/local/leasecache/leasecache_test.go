@@ -67,6 +67,7 @@ type world struct {
 	now     atomic.Int32 // which of them decides
 	here    atomic.Bool  // this node does
 	leaving atomic.Bool
+	sweeps  atomic.Int32 // rounds of maintenance
 	key     Key
 	clock   *clock.Machine
 }
@@ -93,7 +94,11 @@ func newWorld(t *testing.T, burst int64) *world {
 	var set *peers.Set
 	w.Cache = New(Config{
 		Clock: w.clock, Timer: w.clock, Born: born, MaxLatency: 10 * time.Millisecond,
-		Peers: func() []*peers.Peer { return set.All() }, Leaving: func() bool { return w.leaving.Load() },
+		Peers: func() []*peers.Peer { return set.All() },
+		Leaving: func() bool {
+			w.sweeps.Add(1)
+			return w.leaving.Load()
+		},
 		Owner: func(int) (*peers.Peer, bool, bool) { return w.peers[w.now.Load()], w.here.Load(), true },
 		Lend: func(k *Key, r lease.Request) (lease.Answer, bool) {
 			r.Number.Incarnation = 1
@@ -280,4 +285,36 @@ func TestDenyLease(t *testing.T) {
 			t.Errorf("verdict %v, want a denial", v)
 		}
 	})
+}
+
+// TestDenyLeaseNeedsNoTicks: a client that is far above its limit must not wake every node 200 times a second.
+func TestDenyLeaseNeedsNoTicks(t *testing.T) {
+	for name, burst := range map[string]int64{"never leased": 5, "after a lease": 2000} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newWorld(t, burst)
+				flood := func(d, interval time.Duration) (denied int) {
+					for range d / interval {
+						if w.check(t) == lease.Denied {
+							denied++
+						}
+						time.Sleep(interval)
+					}
+					return denied
+				}
+				flood(time.Duration(burst+5)*time.Millisecond, time.Millisecond)
+				flood(5*lease.TTL, 100*time.Millisecond)
+
+				before := w.sweeps.Load()
+				denied := flood(10*time.Second, 100*time.Millisecond)
+				if sweeps := w.sweeps.Load() - before; denied == 0 || sweeps > 10*sweepRounds {
+					t.Errorf("in 10 s, the cache has denied %d checks, and swept %d times", denied, sweeps)
+				}
+				time.Sleep(lease.TTL + 2*evictInterval)
+				if w.Len() != 0 {
+					t.Error("the idle entry is not evicted")
+				}
+			})
+		})
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/lease"
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
 )
 
 const (
@@ -12,23 +13,40 @@ const (
 	sweepRounds = 5
 	// sleepRounds is the number of intervals between checks for machine suspension.
 	sleepRounds = 10
+	// lendingRounds is how many intervals after the last request a lease may still need maintenance. It has expired
+	// after one TTL, and its entry is idle after another.
+	lendingRounds = int(2 * lease.TTL / interval)
+	// evictInterval is the time between sweeps while there are only deny leases, which are never renewed.
+	evictInterval = time.Second
 )
 
 // Run flushes the outboxes, renews and returns leases, and evicts idle entries until ctx ends. It
 // sleeps while the cache is empty.
 func (c *Cache) Run(ctx context.Context) {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	for round := 0; ; round++ {
-		if c.count.Load() == 0 {
-			ticker.Stop()
-			select {
-			case <-ctx.Done():
-				return
-			case <-c.wake:
-				ticker.Reset(interval)
+	for {
+		var evict <-chan time.Time
+		if c.count.Load() > 0 {
+			evict = time.After(clock.UntilTick(evictInterval))
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-c.added:
+		case <-c.requested:
+			c.maintainLeases(ctx)
+		case <-evict:
+			for round := range sweepRounds {
+				c.sweep(round)
 			}
 		}
+	}
+}
+
+// maintainLeases works at every interval, until no lease can be left. Every lease begins with a request.
+func (c *Cache) maintainLeases(ctx context.Context) {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for round, last := 0, 0; round-last < lendingRounds; round++ {
 		select {
 		case <-ctx.Done():
 			return
@@ -38,10 +56,19 @@ func (c *Cache) Run(ctx context.Context) {
 			c.cfg.Timer.WatchSleep()
 		}
 		c.sweep(round % sweepRounds)
+		select {
+		case <-c.requested:
+			last = round
+		default:
+		}
 		for _, p := range c.cfg.Peers() {
-			if outboxOf(p).hasWork() {
+			if outboxOf(p).hasWork() { // its lease begins only when the request is sent
+				last = round
 				p.Wake()
 			}
+		}
+		if c.count.Load() == 0 {
+			return
 		}
 	}
 }

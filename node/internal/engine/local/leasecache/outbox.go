@@ -40,6 +40,7 @@ func (o *outbox) add(c *Cache, e *entry) {
 	o.queue = append(o.queue, e)
 	wake := len(o.queue) == 1 && c.elapsed()-o.sent >= interval
 	o.mu.Unlock()
+	c.requested.Send()
 	if wake {
 		o.peer.Wake() // otherwise Run wakes it
 	}
