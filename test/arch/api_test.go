@@ -44,7 +44,13 @@ var accepted = map[string]map[string]string{
 		"./transport.MaxVersion: value changed from 16 to 17":    framesChange,
 		"./node.LatestClusterVersion: value changed from 4 to 5": versionChange,
 	},
+	"ce21265": {
+		"./node/ownership.(*Machine).Pacer: changed from func() github.com/drossel-dev/drossel/node/internal/base/pace.Pacer " +
+			"to func() github.com/drossel-dev/drossel/node/internal/base/slack.Pacer": internalResult,
+	},
 }
+
+const internalResult = "programs cannot name the internal type of the result, whose methods are unchanged"
 
 const versionChange = "it names the highest version that a release supports"
 
