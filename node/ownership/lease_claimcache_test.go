@@ -140,3 +140,20 @@ func TestRestartedReplicaInvalidatesCachedClaims(t *testing.T) {
 		t.Error("c is told that b has the copy, which has started again")
 	}
 }
+
+// TestRefusedCachedClaimGetsNoAuthority: the shared expiry would extend the authority for a partition that the voter has given to another.
+func TestRefusedCachedClaimGetsNoAuthority(t *testing.T) {
+	v := newVoting(t, "a", "b", "c")
+	v.holds(4)
+	v.acked("b", 10, v.sends())
+	seq := v.sends()
+	if v.ownCache == nil {
+		t.Fatal("the claims are not cached")
+	}
+	authority := &v.parts[0].held.authority
+	before := authority.at()
+	v.acked("b", 10, seq, Held{0, Claim{Epoch{6, 10}, "c"}})
+	if got := authority.at(); got != before {
+		t.Errorf("the refused heartbeat extended the authority from %v to %v", before, got)
+	}
+}
