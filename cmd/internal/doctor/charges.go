@@ -8,7 +8,7 @@ import (
 	"github.com/drossel-dev/drossel/node/overview"
 )
 
-// These findings are notes, because the charges are what the policy file says, and may be intended.
+// These findings are notes, because the charges follow the policy file, and may be intended.
 
 // checkCharges reports usage that is charged to nobody, only as estimated, or never.
 func (f *findings) checkCharges(a *overview.Activity, set *policy.Set) {

@@ -43,7 +43,7 @@ const (
 	AskLineage transport.Method = 111
 	// AskKeyChanges asks a member which API keys and customer records have changed at any owner.
 	AskKeyChanges transport.Method = 112
-	// AskAwaitsKeys asks a member whether it still waits for stored API keys. Release 0.7 lacks it too.
+	// AskAwaitsKeys asks a member whether it still waits for stored API keys. Release 0.7 does not support it either.
 	AskAwaitsKeys transport.Method = 113
 	// OpenTunnel turns a new bulk stream into one hop of a tunnel.
 	OpenTunnel transport.Method = 120

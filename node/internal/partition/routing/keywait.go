@@ -16,7 +16,7 @@ import (
 // But the keys may also be in a cluster at that address, which a rollout would replace. So nodes that need stored
 // keys stay unready until their cluster has some. The wait ends for all members once it has ended for one.
 
-var errAwaitsKeys = errors.New("has formed a new one, which lacks the stored API keys that an unreachable instance " +
+var errAwaitsKeys = errors.New("has formed a new one, without the stored API keys that an unreachable instance " +
 	"may have: store the keys, or check the gossip and peer ports of the addresses that Join lists")
 
 // askAwaitsKeys asks a member for Router.AwaitsKeys.
