@@ -411,7 +411,7 @@ func TestUnfinalizedIsLogged(t *testing.T) {
 			if len(log.lines) != 1 {
 				t.Fatalf("the log has %q, want one line", log.lines)
 			}
-			for _, want := range append(cluster.Oldest.Pending(), "drossel upgrade finalize", "Config.FinalizeVersion to 5") {
+			for _, want := range append(cluster.Oldest.Pending(), "drossel upgrade finalize", "Config.FinalizeVersion to 6") {
 				if !strings.Contains(log.lines[0], want) {
 					t.Errorf("%q is missing from %s", want, log.lines[0])
 				}
@@ -491,7 +491,7 @@ func TestFinalizeVersionWaitsForOlderMember(t *testing.T) {
 
 func TestInvalidFinalizeVersion(t *testing.T) {
 	for want, cfg := range map[string]Config{
-		"want at most 5":             {FinalizeVersion: LatestClusterVersion + 1},
+		"want at most 6":             {FinalizeVersion: LatestClusterVersion + 1},
 		"conflicts with Unfinalized": {FinalizeVersion: LatestClusterVersion, Unfinalized: true},
 	} {
 		if err := cfg.Validate(); !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), want) {

@@ -4,7 +4,7 @@ package transport
 // support. A peer that supports none of these versions is refused.
 const (
 	MinVersion = 14
-	MaxVersion = 17
+	MaxVersion = 18
 )
 
 // EntriesVersion is the first frame version with per-key overrides.

@@ -21,13 +21,13 @@ func versionsMeet(t *testing.T, w world) {
 		names          []string // by the refusal
 	}{
 		"this build":           {none, none, transport.MaxVersion, nil},
-		"a newer dialer":       {versions{0, 18}, none, 17, nil},
-		"a newer node dialed":  {none, versions{0, 18}, 17, nil},
-		"both newer":           {versions{0, 19}, versions{0, 18}, 18, nil},
-		"an older dialer":      {versions{8, 9}, none, 0, []string{"8 to 9", "14 to 17", "update the older node"}},
-		"an older node dialed": {none, versions{8, 9}, 0, []string{"8 to 9", "14 to 17", "update the older node"}},
+		"a newer dialer":       {versions{0, 19}, none, 18, nil},
+		"a newer node dialed":  {none, versions{0, 19}, 18, nil},
+		"both newer":           {versions{0, 20}, versions{0, 19}, 19, nil},
+		"an older dialer":      {versions{8, 9}, none, 0, []string{"8 to 9", "14 to 18", "update the older node"}},
+		"an older node dialed": {none, versions{8, 9}, 0, []string{"8 to 9", "14 to 18", "update the older node"}},
 		"the version before":   {versions{13, 14}, none, 14, nil},
-		"a far newer one":      {versions{18, 18}, none, 0, []string{"18 to 18", "14 to 17", "update the older node"}},
+		"a far newer one":      {versions{19, 19}, none, 0, []string{"19 to 19", "14 to 18", "update the older node"}},
 	} {
 		own, other := hello("n1x"), hello("n2x")
 		own.MinVersion, own.MaxVersion = c.dialed.lowest, c.dialed.highest
