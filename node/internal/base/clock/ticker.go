@@ -12,8 +12,7 @@ type Ticker struct {
 	interval time.Duration
 }
 
-// NewTicker returns a Ticker whose first tick is scheduled. It is aligned with other tickers if
-// interval divides Rest or is a multiple of it.
+// NewTicker returns a Ticker whose first tick is scheduled. UntilTick describes its alignment.
 func NewTicker(interval time.Duration) *Ticker {
 	timer := time.NewTimer(UntilTick(interval))
 	return &Ticker{C: timer.C, timer: timer, interval: interval}
@@ -30,6 +29,12 @@ func (t *Ticker) Stop() { t.timer.Stop() }
 func AwaitTick() { time.Sleep(UntilTick(Rest) - time.Millisecond) }
 
 // UntilTick returns the time until the next tick, which is positive and at most interval.
+// Multiples of a second tick on the second, and so do intervals that divide a second. Other multiples of
+// Rest tick on a multiple of Rest.
 func UntilTick(interval time.Duration) time.Duration {
-	return interval - time.Duration(time.Now().Nanosecond())%min(interval, Rest)
+	grid := min(interval, time.Second)
+	if interval%grid != 0 || time.Second%grid != 0 {
+		grid = min(interval, Rest)
+	}
+	return interval - time.Duration(time.Now().Nanosecond())%grid
 }

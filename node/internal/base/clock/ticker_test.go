@@ -26,6 +26,21 @@ func TestTickersAreAligned(t *testing.T) {
 	}
 }
 
+func TestUntilTick(t *testing.T) {
+	const ms = time.Millisecond
+	synctest.Test(t, func(t *testing.T) {
+		time.Sleep(737 * ms)
+		for interval, want := range map[time.Duration]time.Duration{
+			50 * ms: 13 * ms, 200 * ms: 63 * ms, 250 * ms: 13 * ms, 500 * ms: 263 * ms, time.Second: 263 * ms,
+			5 * time.Second: 4263 * ms, 300 * ms: 263 * ms, 1500 * ms: 1463 * ms,
+		} {
+			if got := UntilTick(interval); got != want {
+				t.Errorf("UntilTick(%v) = %v, want %v", interval, got, want)
+			}
+		}
+	})
+}
+
 func TestAwaitTick(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		zero := time.Now()
