@@ -11,10 +11,17 @@ import (
 // bit if and only if its ID is in the partition's changeList. Otherwise the bit only enables the
 // fast path of Take: new slots have it, and the next charge restores it in the others.
 
+// changeLists is what the changeLists of a table share.
+type changeLists struct {
+	nonEmpty atomic.Int64
+	wake     chan<- struct{} // see NotifyChanges; may be nil
+	horizon  atomic.Int64    // see SkipRefilled
+}
+
 // A changeList holds the IDs of a partition's changed groups. The partition's lock guards it.
 type changeList struct {
 	ids []bucket.ID
-	all *atomic.Int64 // counts the lists of the table that are not empty
+	all *changeLists
 
 	mixed bool // some change may be more than consumption
 
@@ -27,8 +34,11 @@ func (l *changeList) add(id bucket.ID) {
 }
 
 func (l *changeList) addUsed(id bucket.ID) {
-	if len(l.ids) == 0 {
-		l.all.Add(1)
+	if len(l.ids) == 0 && l.all.nonEmpty.Add(1) == 1 {
+		select {
+		case l.all.wake <- struct{}{}:
+		default:
+		}
 	}
 	l.ids = append(l.ids, id)
 }
@@ -37,7 +47,7 @@ func (l *changeList) addUsed(id bucket.ID) {
 func (l *changeList) clear(keep int) {
 	l.mixed = false
 	if len(l.ids) > 0 {
-		l.all.Add(-1)
+		l.all.nonEmpty.Add(-1)
 	}
 	if l.ids = l.ids[:0]; cap(l.ids) > keep {
 		l.ids = nil
@@ -58,6 +68,14 @@ func (p *partition) touchUsed(slot []uint64) {
 	slot[metaWord] |= changedFlag
 	if p.tracked {
 		p.changed.addUsed(idOfSlot(slot))
+	}
+}
+
+// touchCharged is touchUsed after a charge, unless SkipRefilled applies.
+func (t *Table) touchCharged(p *partition, slot []uint64) {
+	horizon := bucket.Instant(t.changed.horizon.Load())
+	if horizon == 0 || !p.tracked || !t.isLikeNewAt(slot, horizon) {
+		p.touchUsed(slot)
 	}
 }
 
@@ -133,7 +151,15 @@ func (t *Table) isLikeNewAt(slot []uint64, at bucket.Instant) bool {
 }
 
 // HasChanged reports whether Changed would return anything for some partition.
-func (t *Table) HasChanged() bool { return t.changed.Load() > 0 }
+func (t *Table) HasChanged() bool { return t.changed.nonEmpty.Load() > 0 }
+
+// NotifyChanges makes the table send to wake, without blocking, whenever HasChanged becomes true. Call it
+// before any partition is tracked.
+func (t *Table) NotifyChanges(wake chan<- struct{}) { t.changed.wake = wake }
+
+// SkipRefilled makes the table not even record a charge that ChangedBeyond would omit for this horizon, so that
+// it causes no notification. The fast path of Take does not apply to such keys. A horizon of 0 ends that.
+func (t *Table) SkipRefilled(horizon bucket.Instant) { t.changed.horizon.Store(int64(horizon)) }
 
 // keepChanged is the largest capacity of an emptied changeList that is kept for reuse.
 const keepChanged = 1024

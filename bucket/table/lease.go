@@ -123,7 +123,7 @@ func (t *Table) takeFor(
 		a.Decision, a.Which = t.takeSlot(p, slot, cur, now, cost, perLimit)
 	}
 	a.Which = cur.indexIn(g, a.Which)
-	p.touchIfTaken(slot, a.Decision, cost)
+	t.touchIfTaken(p, slot, a.Decision, cost)
 	a.Deny = denyFor(a.Decision, cost, perLimit)
 	if held { // the held tokens may be released soon
 		a.Deny.For = min(a.Deny.For, lease.HeldDeny)

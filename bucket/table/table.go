@@ -36,8 +36,8 @@ type Table struct {
 	idBytes          atomic.Int64 // memory of all request IDs
 	refused          atomic.Uint64
 	refusedAt        atomic.Int64 // the instant of the last refusal, or neverRefused
-	changed          atomic.Int64 // partitions whose changeList is not empty
-	tracksUnsaved    bool         // see SaveEntries
+	changed          changeLists
+	tracksUnsaved    bool // see SaveEntries
 
 	// hasUnsaved is indexed by partition. It lets Unsaved skip the lock of those that have no new entries.
 	hasUnsaved  []atomic.Bool
@@ -156,7 +156,7 @@ func (t *Table) takeSlow(
 	default:
 		d, which = t.takeSlot(p, slot, cur, now, cost, perLimit)
 	}
-	p.touchIfTaken(slot, d, cost)
+	t.touchIfTaken(p, slot, d, cost)
 	return d, cur.indexIn(g, which), nil
 }
 
@@ -300,11 +300,9 @@ func (t *Table) takeNew(
 		if d = s.Take(l, now, cost); !d.Allowed || cost == 0 {
 			return d, 0, nil
 		}
-		slot, err := t.newSlot(p, id, g, now)
-		if err != nil {
+		if err := t.storeNew(p, id, g, now, []bucket.State{s}); err != nil {
 			return bucket.Decision{}, 0, err
 		}
-		store(slot, 0, s)
 		return d, 0, nil
 	}
 	var buf [MaxStates]bucket.State
@@ -314,13 +312,23 @@ func (t *Table) takeNew(
 		s.Drop()
 		return d, which, nil
 	}
-	slot, err := t.newSlot(p, id, g, now)
-	if err != nil {
+	if err := t.storeNew(p, id, g, now, s.States); err != nil {
 		s.Drop()
 		return bucket.Decision{}, 0, err
 	}
-	storeStates(slot, s.States)
 	return d, which, nil
+}
+
+// storeNew creates the slot of a new key that was charged. The error is ErrFull.
+func (t *Table) storeNew(p *partition, id bucket.ID, g *Group, now bucket.Instant, states []bucket.State) error {
+	s, ok := t.slabWithRoom(p, id, len(g.limits), now)
+	if !ok {
+		return t.refuse(now)
+	}
+	slot := insertUntouched(s, id, g)
+	storeStates(slot, states)
+	t.touchCharged(p, slot)
+	return nil
 }
 
 // newSlot creates a slot whose states the caller must initialize. The error is ErrFull.

@@ -126,16 +126,20 @@ func (t *Table) refill(p *partition, slot []uint64, g *Group, now bucket.Instant
 
 // insert adds a slot to s, which must have room, and pins g for it.
 func (p *partition) insert(s *slab, id bucket.ID, g *Group) []uint64 {
-	g.Pin()
-	slot := s.insert(id, pack(g.index))
+	slot := insertUntouched(s, id, g)
 	p.touchUsed(slot)
 	return slot
 }
 
+func insertUntouched(s *slab, id bucket.ID, g *Group) []uint64 {
+	g.Pin()
+	return s.insert(id, pack(g.index))
+}
+
 // touchIfTaken marks a slot as changed if the decision consumed tokens.
-func (p *partition) touchIfTaken(slot []uint64, d bucket.Decision, cost int64) {
+func (t *Table) touchIfTaken(p *partition, slot []uint64, d bucket.Decision, cost int64) {
 	if d.Allowed && cost > 0 {
-		p.touchUsed(slot)
+		t.touchCharged(p, slot)
 	}
 }
 

@@ -70,6 +70,9 @@ func New(cfg Config) (*Limiter, error) {
 		return nil, errors.Join(err, l.Close())
 	}
 
+	if cfg.FailClosed {
+		requireQuickTakeover(l.backend)
+	}
 	_, isClient := l.backend.(*api.Client)
 	l.routeDefaults = middleware.Options{
 		TrustedNetworks: networks, ClientIPHeader: cfg.ClientIPHeader, FailClosed: cfg.FailClosed, Logger: cfg.Logger,

@@ -37,7 +37,7 @@ func (l *Limiter) Limit(rate string, options ...Option) func(http.Handler) http.
 		site.warnIfLong(&opt, parsed.longestPeriod())
 	}
 	rateOf := func(*http.Request) (*codeRate, error) { return parsed, nil }
-	return middleware.New(&routeChecker{l, rateOf, opt.FailClosed}, opt)
+	return l.route(rateOf, opt)
 }
 
 // LimitFunc is Limit with a rate for each request, such as that of the user's plan. A key keeps its usage
@@ -65,6 +65,15 @@ func (l *Limiter) LimitFunc(rate func(*http.Request) (string, error), options ..
 			site.warnIfLong(&opt, parsed.longestPeriod())
 		}
 		return parsed, err
+	}
+	return l.route(rateOf, opt)
+}
+
+func (l *Limiter) route(
+	rateOf func(*http.Request) (*codeRate, error), opt middleware.Options,
+) func(http.Handler) http.Handler {
+	if opt.FailClosed {
+		requireQuickTakeover(l.backend)
 	}
 	return middleware.New(&routeChecker{l, rateOf, opt.FailClosed}, opt)
 }

@@ -25,6 +25,8 @@ type Status struct {
 	// AuthoritySecs is how much longer the node may decide without hearing from another member. It is 0
 	// if the node may not decide, and nil in a static cluster.
 	AuthoritySecs *float64 `json:"authority_seconds,omitempty"`
+	// Quiet is set while owners have the long lease of a quiet cluster, so that a takeover needs about 3 s.
+	Quiet bool `json:"quiet,omitempty"`
 	// Waits describes what keeps the node from working fully, and what to do about it. It is empty if
 	// nothing does.
 	Waits string `json:"waits,omitempty"`

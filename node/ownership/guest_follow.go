@@ -22,6 +22,7 @@ type informed struct {
 	memberAt    bucket.Instant // when the informant last heard or was a member
 	quorumUntil bucket.Instant
 	ownerSlack  time.Duration // of the informant
+	quietLease  time.Duration // likewise
 }
 
 // follows reports whether this node has its routes from an informant.
@@ -49,6 +50,7 @@ func (m machineSeat) RoutesSince(now bucket.Instant, since seat.Cursor) (r seat.
 	}
 	if m.pacing.extensions == slack.Allowed {
 		r.Slack = m.pacing.ownerSlack
+		r.QuietLease = pacer{m.Machine}.QuietLease(now)
 	}
 	if !r.Continues(since) {
 		since = seat.Cursor{}
@@ -100,6 +102,7 @@ func (m machineSeat) Follow(now bucket.Instant, since seat.Cursor, r seat.Routes
 	}
 	if r.Quorum {
 		in.ownerSlack = min(r.Slack, slack.Max)
+		in.quietLease = r.QuietLease
 		in.quorumUntil = now + bucket.Instant(routesTTL)
 	}
 	m.step(now)

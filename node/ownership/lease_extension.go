@@ -24,25 +24,43 @@ type leaseTerms struct {
 	basis     uint64        // the sender uses no extension of a heartbeat before this one
 	slack     time.Duration // what the sender's own lag calls for
 	yields    bool          // the sender is short of CPU, and wants no partitions
+
+	// Only clusters of version 6 set these.
+	isCalm bool          // the sender agrees to a quiet cluster
+	quiet  time.Duration // the part of extension that is no sign of load
 }
+
+// forLoad returns the part of the extension that shows the sender to be busy.
+func (t leaseTerms) forLoad() time.Duration { return t.extension - t.quiet }
 
 // ownLease is the holder's side of extended leases.
 type ownLease struct {
-	until bucket.Instant // when the last extended lease that this node has asked for ends
-	basis uint64         // the heartbeat on which its authority rests
+	// These are the ends of the last extended leases that this node has asked for, because it was busy or quiet.
+	busyUntil, quietUntil bucket.Instant
+	basis                 uint64 // the heartbeat on which its authority rests
 }
 
-// ask returns the terms for a heartbeat, given the extension that the node would like.
-func (l *ownLease) ask(now bucket.Instant, fence, wanted time.Duration) leaseTerms {
+// ask returns the terms for a heartbeat, given the extension that the load calls for.
+func (l *ownLease) ask(now bucket.Instant, fence, wanted time.Duration, isQuiet bool) leaseTerms {
 	if wanted > 0 {
-		l.until = max(l.until, now+bucket.Instant(fence+wanted))
+		l.busyUntil = max(l.busyUntil, now+bucket.Instant(fence+wanted))
 	}
-	if l.until == 0 || now >= l.until {
+	if isQuiet {
+		l.quietUntil = max(l.quietUntil, now+bucket.Instant(fence+quietExtension))
+	}
+	until := max(l.busyUntil, l.quietUntil)
+	if until == 0 || now >= until {
 		return leaseTerms{}
 	}
 	// A shorter lease would hide an earlier one from a voter that has restarted.
-	left := time.Duration(l.until-now) - fence
-	return leaseTerms{extended: true, extension: min(max(0, left), slack.Max), basis: l.basis}
+	extension := extensionUntil(until, now, fence)
+	quiet := extension - extensionUntil(l.busyUntil, now, fence)
+	return leaseTerms{extended: true, extension: extension, basis: l.basis, quiet: quiet}
+}
+
+// extensionUntil returns the extension of a lease that starts now, and ends no earlier than until.
+func extensionUntil(until, now bucket.Instant, fence time.Duration) time.Duration {
+	return min(max(0, time.Duration(until-now)-fence), slack.Max)
 }
 
 // extensionOf returns the extension that acknowledgements of b grant.

@@ -196,7 +196,7 @@ func TestHeartbeatCoversEarlierLeases(t *testing.T) {
 		{7200 * ms, 0, leaseTerms{extended: true}},
 		{7400 * ms, 0, leaseTerms{}},
 	} {
-		if got := l.ask(bucket.Instant(c.at), Fence(1), c.wanted); got != c.want {
+		if got := l.ask(bucket.Instant(c.at), Fence(1), c.wanted, false); got != c.want {
 			t.Errorf("at %v: %+v, want %+v", c.at, got, c.want)
 		}
 	}

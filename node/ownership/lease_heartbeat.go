@@ -153,7 +153,8 @@ func (m *Machine) handleHeartbeat(now bucket.Instant, from string, hb extendedBe
 			stranded: hb.Forlorn, lineage: hb.Line, hasQuorum: !hb.Deaf, sharedList: sharedList, terms: hb.leaseTerms,
 		}
 		pacer{m}.followYield(now, from, hb.leaseTerms)
-		if hb.extension > m.pacing.slowest { // checks must not time out until the next step
+		m.quiet.isResting = m.quiet.isResting && hb.isCalm
+		if hb.forLoad() > m.pacing.slowest { // checks must not time out until the next step
 			pacer{m}.update(now)
 		}
 	}

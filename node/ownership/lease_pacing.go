@@ -129,9 +129,9 @@ func (m pacer) update(now bucket.Instant) {
 		if !terms.yields {
 			willing++
 		}
-		ofMembers = max(ofMembers, terms.extension)
+		ofMembers = max(ofMembers, terms.forLoad())
 		if !terms.yields || m.ownerCounts[m.currentMember(id)] > 0 {
-			ofOwners = max(ofOwners, terms.extension)
+			ofOwners = max(ofOwners, terms.forLoad())
 		}
 	}
 	if m.followsQuorum(now) {
@@ -145,6 +145,9 @@ func (m pacer) update(now bucket.Instant) {
 	}
 	if own > p.slack && p.extensions == slack.Allowed { // the current lease may be too short for the next round trip
 		m.beatNow = true
+	}
+	if own > 0 {
+		m.Stir(now)
 	}
 	p.slack = own
 	before := p.ownerSlack
@@ -183,7 +186,8 @@ func (m pacer) announce(now bucket.Instant) leaseTerms {
 		return leaseTerms{}
 	}
 	p.recordRoundTrip(now)
-	terms := m.lease.ask(now, m.fence(), p.extension())
+	terms := m.lease.ask(now, m.fence(), p.extension(), m.isQuiet())
+	terms.isCalm = m.quiet.isCalm
 	terms.slack = p.LocalSlack(now)
 	terms.yields = p.yields
 	m.followYield(now, m.self.ID, terms)

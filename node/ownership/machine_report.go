@@ -166,7 +166,7 @@ func (m *Machine) acknowledgedBy(now bucket.Instant, id string) bool {
 		return m.canVote(now)
 	}
 	at, ok := m.ackedAt[id]
-	return ok && now-at < m.pacing.timeout(m.fence())
+	return ok && (now-at < m.pacing.timeout(m.fence()) || now-at < bucket.Instant(m.fence()+m.heard[id].terms.quiet))
 }
 
 // AuthorityLeft returns the time until this node's authority expires, or 0 if it has none. For the only

@@ -49,11 +49,9 @@ func (r *reader) message() Message {
 	case typeHeartbeat:
 		return r.heartbeat()
 	case typeExtended:
-		terms := leaseTerms{extended: r.flag(), extension: r.slack(), basis: r.Uvarint(), slack: r.slack(), yields: r.flag()}
-		if messageType(r.Byte()) != typeHeartbeat {
-			r.Fail("no heartbeat follows the terms of its lease")
-		}
-		return &extendedBeat{r.heartbeat(), terms}
+		return r.extendedBeat(false, 0)
+	case typeQuiet:
+		return r.extendedBeat(r.flag(), r.slack())
 	case typeAck:
 		r.table()
 		return &Ack{Incarnation: r.Uint64(), Seq: r.Uvarint(), Refused: r.held()}
@@ -126,6 +124,21 @@ func (r *reader) slack() time.Duration {
 		r.Fail("slack of %d ns, want at most %v", d, slack.Max)
 	}
 	return time.Duration(d)
+}
+
+// extendedBeat reads the terms that follow those of a quiet cluster, and the heartbeat.
+func (r *reader) extendedBeat(isCalm bool, quiet time.Duration) *extendedBeat {
+	terms := leaseTerms{
+		isCalm: isCalm, quiet: quiet,
+		extended: r.flag(), extension: r.slack(), basis: r.Uvarint(), slack: r.slack(), yields: r.flag(),
+	}
+	if quiet > terms.extension {
+		r.Fail("quiet part of %v in an extension of %v", quiet, terms.extension)
+	}
+	if messageType(r.Byte()) != typeHeartbeat {
+		r.Fail("no heartbeat follows the terms of its lease")
+	}
+	return &extendedBeat{r.heartbeat(), terms}
 }
 
 // table reads the member table, to which later fields refer by index.

@@ -38,6 +38,7 @@ const (
 	typePromise    messageType = 21
 	typeExtended   messageType = 22
 	typePrecedes   messageType = 23
+	typeQuiet      messageType = 24
 )
 
 const (
@@ -164,7 +165,13 @@ func (e *Encoder) Append(b []byte, m Message) []byte {
 
 // appendTerms appends what precedes the Heartbeat of an extendedBeat. Durations are in nanoseconds.
 func appendTerms(b []byte, t leaseTerms) []byte {
-	b = appendFlag(append(b, byte(typeExtended)), t.extended)
+	if t.isCalm || t.quiet > 0 {
+		b = appendFlag(append(b, byte(typeQuiet)), t.isCalm)
+		b = binary.AppendUvarint(b, uint64(t.quiet))
+	} else {
+		b = append(b, byte(typeExtended))
+	}
+	b = appendFlag(b, t.extended)
 	b = binary.AppendUvarint(b, uint64(t.extension))
 	b = binary.AppendUvarint(b, t.basis)
 	b = binary.AppendUvarint(b, uint64(t.slack))

@@ -127,8 +127,9 @@ func (o *Options) AddFlags(cmd *cobra.Command) {
 	flags.DurationVar(&o.node.JoinTimeout, "join-timeout", 10*time.Second,
 		"how long to look for the cluster before serving fallback decisions as a non-voting member; the node "+
 			"keeps looking")
-	flags.DurationVar(&o.node.FailureTimeout, "failure-timeout", 400*time.Millisecond,
-		"how long a member may be unreachable before others take over its keys; at least 400ms")
+	flags.DurationVar(&o.node.FailureTimeout, "failure-timeout", 0,
+		"how long a member may be unreachable before others take over its keys; at least 400ms (default: 400ms, "+
+			"but about 3s while the cluster is quiet)")
 	flags.DurationVar(&o.node.Forget, "remove-after", 0,
 		"how long a member may be unreachable before it is removed from the cluster (default: 1m; without "+
 			"--data-dir, 1s with a dns:/// seed or once a replacement joins)")

@@ -22,7 +22,8 @@ type Store struct {
 	cl      *cluster.Cluster
 	engine  *engine.Engine
 	limits  func() *table.Group // what checks with counters name as their limits
-	address atomic.Value        // a string: this node's Redis listener
+	applied atomic.Uint64
+	address atomic.Value // a string: this node's Redis listener
 }
 
 var (
@@ -43,6 +44,7 @@ func New(cl *cluster.Cluster, e *engine.Engine) *Store {
 
 // Apply implements node.Node.ApplyCells.
 func (s *Store) Apply(ctx context.Context, calls []cell.Call) {
+	s.applied.Add(uint64(len(calls)))
 	for some := range slices.Chunk(calls, cell.MaxOps) {
 		s.apply(ctx, some)
 		if set := s.engine.Rules.Load(); set.Policies.HasRedisKeys() {
@@ -50,6 +52,9 @@ func (s *Store) Apply(ctx context.Context, calls []cell.Call) {
 		}
 	}
 }
+
+// Applied returns how many calls Apply has received.
+func (s *Store) Applied() uint64 { return s.applied.Load() }
 
 // prefixMask selects the bits of a counter's ID that hash the prefix of its key: everything before the
 // first colon or slash. Nodes know keys only as hashes, and can still delete by prefix.

@@ -71,6 +71,8 @@ type clusterStatus struct {
 	Denied       float64  `json:"denied_per_second"`
 	Fallback     float64  `json:"fallback_per_second"`
 	OpenBreakers []string `json:"open_breakers"`
+	// Quiet is set if some member has the long lease of a quiet cluster.
+	Quiet bool `json:"quiet,omitempty"`
 	// Finalized is nil if the node has no cluster version.
 	Finalized *bool `json:"finalized,omitempty"`
 }
@@ -106,6 +108,7 @@ func fetchStatus(cmd *cobra.Command, c remote.Client) (*clusterStatus, error) {
 		s.Members[m.State]++
 		if m.Status != nil {
 			s.Policies[policiesLabel(m.Status.Policies)]++
+			s.Quiet = s.Quiet || m.Status.Quiet
 		}
 		s.Warnings = append(s.Warnings, policyWarnings(&m)...)
 	}
@@ -159,6 +162,9 @@ func (s *clusterStatus) print(out io.Writer) error {
 	row("Checks", fmt.Sprintf("%s/s admitted, %s/s denied, %s/s of these by a fallback",
 		perSecond(s.Admitted), perSecond(s.Denied), perSecond(s.Fallback)))
 	row("Open breakers", cmp.Or(strings.Join(s.OpenBreakers, ", "), "none"))
+	if s.Quiet {
+		row("Takeover", "about 3 s after a crash, because the cluster is quiet; --failure-timeout 400ms keeps 0.4 s")
+	}
 	if s.Finalized != nil && !*s.Finalized {
 		row("Upgrade", "not finalized; see drossel upgrade status")
 	}

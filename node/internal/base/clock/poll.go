@@ -22,31 +22,53 @@ func Poll(ctx context.Context, interval time.Duration, do func()) {
 	}
 }
 
-// apartFor is how long PollApart keeps its own phase after a busy call. Each change of phase shortens an
+// apartFor is how long PollApart keeps its own phase after a Heavy call. Each change of phase shortens an
 // interval, so a job that is busy in every other call would otherwise run too often.
 const apartFor = time.Second
 
-// PollApart is like Poll. But when do reports that it is busy, the calls leave the common tick for a phase
-// that depends on name. Otherwise all long jobs of all nodes would run at once, and requests would find no
-// free core. interval must divide a second.
-func PollApart(ctx context.Context, interval time.Duration, name string, do func() (busy bool)) {
+// An Effort is how much a call of a job has had to do.
+type Effort uint8
+
+const (
+	Idle  Effort = iota // nothing, and new work sends to the job's wake channel
+	Light               // too little to delay a request
+	Heavy
+)
+
+// PollApart is like Poll. But after a Heavy call, the calls leave the common tick for a phase that depends
+// on name. Otherwise all long jobs of all nodes would run at once, and requests would find no free core. After
+// an Idle call, the next comes on the second, or at the tick after wake receives. interval must divide a second.
+func PollApart(ctx context.Context, interval time.Duration, name string, wake <-chan struct{}, do func() Effort) {
 	phase := time.Duration(crc32.ChecksumIEEE([]byte(name)))
 	next := time.NewTimer(UntilTick(interval))
 	defer next.Stop()
 	var apartUntil time.Time
+	var woken <-chan struct{}
 	for {
 		select {
 		case <-ctx.Done():
 			return
+		case <-woken:
+			woken = nil
+			next.Reset(UntilTick(interval))
+			continue
 		case <-next.C:
 		}
+		select {
+		case <-wake: // this call covers it
+		default:
+		}
 		begun := time.Now()
-		wait := UntilTick(interval)
-		if do() {
+		wait, rest := UntilTick(interval), UntilTick(time.Second)
+		effort := do()
+		if effort == Heavy {
 			apartUntil = begun.Add(apartFor)
 		}
+		woken = nil
 		if begun.Before(apartUntil) {
 			wait = interval - (time.Duration(begun.Nanosecond())+phase)%interval
+		} else if effort == Idle {
+			wait, woken = rest, wake
 		}
 		next.Reset(wait - time.Since(begun))
 	}

@@ -36,12 +36,32 @@ func TestPollApartKeepsItsPhaseBetweenBusyCalls(t *testing.T) {
 		defer cancel()
 		begun := time.Now()
 		var phases []time.Duration
-		PollApart(ctx, Rest, "job", func() bool {
+		PollApart(ctx, Rest, "job", nil, func() Effort {
 			phases = append(phases, time.Since(begun)%Rest)
-			return len(phases) < 20 && len(phases)%2 == 1
+			if len(phases) < 20 && len(phases)%2 == 1 {
+				return Heavy
+			}
+			return Light
 		})
 		if got := slices.Compact(phases); len(got) != 3 || got[0] != 0 || got[2] != 0 {
 			t.Errorf("phases %v, want the common tick, one other phase, and the tick again", got)
+		}
+	})
+}
+
+func TestPollApartRestsUntilItIsWoken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond)
+		defer cancel()
+		begun, wake := time.Now(), make(Wake, 1)
+		time.AfterFunc(1250*time.Millisecond, wake.Send)
+		var at []time.Duration
+		PollApart(ctx, Rest, "job", wake, func() Effort {
+			at = append(at, time.Since(begun)/time.Millisecond)
+			return Idle
+		})
+		if want := []time.Duration{100, 1000, 1300, 2000}; !slices.Equal(at, want) {
+			t.Errorf("called after %v ms, want %v", at, want)
 		}
 	})
 }

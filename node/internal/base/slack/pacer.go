@@ -6,7 +6,10 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// A Pacer is the part of an ownership machine that adapts to load. The machine's lock guards it.
+// QuietPause is the time between two ticks in a quiet cluster.
+const QuietPause = time.Second
+
+// A Pacer is the part of an ownership machine that adapts to load, and to its absence. The machine's lock guards it.
 type Pacer interface {
 	// Permit sets what the cluster version allows.
 	Permit(e Extensions)
@@ -18,6 +21,16 @@ type Pacer interface {
 	TakeoverDelay() time.Duration
 	// IsShort reports whether this node has recently been short of CPU.
 	IsShort(now bucket.Instant) bool
+
+	// Rest reports whether the next tick may come up to QuietPause later. Call it after each tick. Unless all
+	// members keep calling it with isPermitted, the cluster does not become quiet.
+	Rest(now bucket.Instant, isPermitted bool) bool
+	// IsResting reports whether the last result of Rest was true, and still holds.
+	IsResting() bool
+	// Stir reports an event after which members may fail. It ends a quiet period, or delays the next.
+	Stir(now bucket.Instant)
+	// QuietLease returns how much longer the longest lease of a quiet period lasts, or 0.
+	QuietLease(now bucket.Instant) time.Duration
 
 	// UseDisk makes long extensions wait for a record on disk. wasClear tells whether the previous process
 	// has left a roster without that record.

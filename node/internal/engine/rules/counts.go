@@ -102,23 +102,20 @@ func (c *Counts) Sum(by Decider) (allowed, denied uint64) {
 }
 
 // IsZero reports whether no check was counted.
-func (c *Counts) IsZero() bool {
+func (c *Counts) IsZero() bool { return c.total() == 0 }
+
+func (c *Counts) total() (n uint64) {
 	for by := range numDeciders {
-		if allowed, denied := c.Sum(by); allowed+denied > 0 {
-			return false
-		}
+		allowed, denied := c.Sum(by)
+		n += allowed + denied
 	}
-	return true
+	return n
 }
 
 // Uses returns how many checks the rule's policy has decided, and how many reservations have met its
 // concurrency limits.
 func (r *Rule) Uses() (decided, slots uint64) {
-	for by := range numDeciders {
-		allowed, denied := r.counts.Sum(by)
-		decided += allowed + denied
-	}
-	return decided, r.counts.slots.Load()
+	return r.counts.total(), r.counts.slots.Load()
 }
 
 // Counters holds the Counts of the current policies. It also keeps those of removed policies that
@@ -151,6 +148,17 @@ func (c *Counters) dropUnused(set *Set) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	maps.DeleteFunc(c.byPolicy, func(name string, counts *Counts) bool { return set.rules[name] == nil && counts.IsZero() })
+}
+
+// Total returns the number of all checks.
+func (c *Counters) Total() uint64 {
+	n := c.Inline.Total().total()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, counts := range c.byPolicy {
+		n += counts.total()
+	}
+	return n
 }
 
 // All yields the counts of each policy, sorted by name.

@@ -28,15 +28,26 @@ const (
 )
 
 var (
-	askRoutes   = cluster.Call[seat.Cursor, seat.Routes]{Method: cluster.AskRoutes, Slow: true}
+	askRoutes   = cluster.Call[routesRequest, seat.Routes]{Method: cluster.AskRoutes, Slow: true}
 	errNoRoutes = errors.New("this node has no routes to offer")
 )
 
+// A routesRequest is the poll of a guest.
+type routesRequest struct {
+	seat.Cursor
+	// StaysQuick is set if the guest objects to a quiet cluster. It has no heartbeat that could show that.
+	StaysQuick bool `json:"stays_quick,omitempty"`
+}
+
 // serveRoutes answers a guest as soon as the routes differ from its cursor, or after pollHold.
-func (r *Router) serveRoutes(_ transport.Hello, since seat.Cursor) (routes seat.Routes, err error) {
+func (r *Router) serveRoutes(_ transport.Hello, req routesRequest) (routes seat.Routes, err error) {
 	if !r.cl.Dynamic() {
 		return routes, errNoRoutes
 	}
+	if req.StaysQuick {
+		r.partitions.Stir()
+	}
+	since := req.Cursor
 	hold := time.NewTimer(pollHold)
 	defer hold.Stop()
 	for expired := false; ; {
@@ -118,7 +129,7 @@ func (f *follower) poll(ctx context.Context, informant string, cursor seat.Curso
 	began := f.cl.Elapsed()
 	ctx, cancel := context.WithTimeout(ctx, hold+max(f.slack, f.cl.Slack()))
 	defer cancel()
-	routes, err := askRoutes.Ask(ctx, f.cl.Peers, informant, cursor)
+	routes, err := askRoutes.Ask(ctx, f.cl.Peers, informant, routesRequest{cursor, !f.mayRest()})
 	applied := false
 	if err == nil {
 		f.slack = min(max(minSlack, f.slack*7/8, 2*(f.cl.Elapsed()-began-hold)), maxSlack)

@@ -1,0 +1,87 @@
+package ownership
+
+import (
+	"slices"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/node/internal/base/slack"
+)
+
+// A member to which nothing has happened for calmAfter is calm, and announces that in its heartbeats. While all
+// members are calm, the cluster is quiet: they extend their leases, and tick once per slack.QuietPause.
+// Any extension is safe, so safety depends on nothing in this file.
+
+const (
+	// calmAfter is long, because failures come in series, as in a rollout.
+	calmAfter = 10 * time.Second
+	// quietExtension gives a lease of 3.2 s, which survives a lost heartbeat.
+	quietExtension = 7 * slack.Step
+)
+
+// quiet is a machine's progress toward a quiet cluster.
+type quiet struct {
+	stirredAt bucket.Instant
+	isCalm    bool // it depends only on this node, so members cannot keep each other awake
+	isResting bool // the next Tick may be a slack.QuietPause away
+}
+
+func (m pacer) Stir(now bucket.Instant) {
+	m.beatNow = m.beatNow || m.quiet.isCalm // the others must learn of it
+	m.quiet = quiet{stirredAt: now}
+}
+
+func (m pacer) IsResting() bool { return m.quiet.isResting }
+
+func (m pacer) Rest(now bucket.Instant, isPermitted bool) bool {
+	p := &m.pacing
+	if !isPermitted || p.extensions != slack.Allowed || p.slack > 0 || p.IsShort(now) || !m.Rests(now) {
+		m.Stir(now)
+		return false
+	}
+	m.quiet.isCalm = now-m.quiet.stirredAt >= bucket.Instant(calmAfter)
+	next := now + bucket.Instant(slack.QuietPause)
+	m.quiet.isResting = m.quiet.isCalm && m.staysHealthyUntil(next)
+	if m.quiet.isResting { // or the pause would count as an outage or a suspend
+		m.quorumHeardAt = next
+		m.quorumSeenAt = next
+		m.lastStep = next
+	}
+	return m.quiet.isResting
+}
+
+// staysHealthyUntil reports whether no lease can end and no member can become silent before the given instant.
+func (m *Machine) staysHealthyUntil(next bucket.Instant) bool {
+	if m.isGuest() {
+		return m.followsQuorum(next)
+	}
+	if m.authority < next+bucket.Instant(slack.QuietPause) { // the next heartbeat needs time for its acknowledgements
+		return false
+	}
+	return m.isQuiet() && !slices.ContainsFunc(m.list.members, func(id string) bool {
+		return id != m.self.ID && !m.hears(next, id)
+	})
+}
+
+// isQuiet reports whether all members are calm.
+func (m *Machine) isQuiet() bool {
+	return m.quiet.isCalm && !slices.ContainsFunc(m.list.members, func(id string) bool {
+		return id != m.self.ID && !m.heard[id].terms.isCalm
+	})
+}
+
+func (m pacer) QuietLease(now bucket.Instant) time.Duration {
+	if m.follows() {
+		return m.informed.quietLease
+	}
+	var longest time.Duration
+	if now < m.lease.quietUntil {
+		longest = time.Duration(m.lease.quietUntil - now)
+	}
+	for _, id := range m.list.members {
+		if h := m.heard[id]; h.terms.quiet > 0 {
+			longest = max(longest, m.fence()+h.terms.extension-time.Duration(now-h.at))
+		}
+	}
+	return longest
+}

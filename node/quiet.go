@@ -1,0 +1,27 @@
+package node
+
+import "github.com/drossel-dev/drossel/node/internal/partition/quiet"
+
+func init() {
+	quiet.GateOf = func(backend any) *quiet.Gate {
+		if n, ok := backend.(*Node); ok && n != nil {
+			return n.quiet
+		}
+		return nil
+	}
+}
+
+// newQuietGate returns what decides whether this node lets its cluster become quiet.
+func (n *Node) newQuietGate() *quiet.Gate {
+	gate := quiet.NewGate(quiet.Config{
+		Elapsed: n.cl.Elapsed,
+		NeedsQuickTakeover: func() bool {
+			return n.engine.Rules.Load().NeedsQuickTakeover || n.engine.Owner.Table.Stats().Entries > 0
+		},
+		Checks: func() uint64 { return n.engine.Rules.Counters.Total() + n.counters.Applied() },
+	})
+	if n.cfg.hasDisk() || n.cfg.FailureTimeout != 0 {
+		gate.Lock()
+	}
+	return gate
+}
