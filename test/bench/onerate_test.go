@@ -43,7 +43,7 @@ func BenchmarkOneRate(b *testing.B) {
 
 func (c comparison) run(b *testing.B, loads ...siteLoad) {
 	b.Run("idle", func(b *testing.B) {
-		runIdle(b, 3*time.Second) // the last partitions are still moving
+		runIdle(b, 16*time.Second) // until the cluster is quiet
 		ours, theirs := c.sites[0].all(), c.sites[1].all()
 		recordIdleCPU(b, c.work+", idle: CPU", c.rival, ours, theirs)
 		recordAnonymousMemory(b, "its anonymous memory", c.rival, ours, theirs)
