@@ -1,9 +1,11 @@
 package ownership
 
 import (
+	"slices"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/node/internal/base/slack"
 )
 
 // host is a node of the world: its machine, and one bucket for each partition.
@@ -25,6 +27,8 @@ type host struct {
 	members             []string // as its disk has them
 	lost                map[string]uint64
 	cpu                 cpu
+	restsUntil          bucket.Instant // its next Tick, while it rests
+	staysQuick          bool
 	recorded, recording bool // Roster.Extended on its disk; a write is in progress
 
 	held, kept, staged map[int]*ledger
@@ -87,8 +91,15 @@ func (h *host) tick() {
 	}
 	h.reportLoad()
 	h.writeRecord()
-	h.m.Peers(h.time(), peers)
-	h.m.Tick(h.time())
+	if !h.isResting() || !slices.Equal(peers, h.m.peers) {
+		h.m.Peers(h.time(), peers)
+		h.m.Tick(h.time())
+		h.restsUntil = 0
+		if h.w.cfg.mayRest && h.m.Pacer().Rest(h.time(), !h.staysQuick) {
+			pause := bucket.Instant(slack.QuietPause)
+			h.restsUntil = h.time() + pause - h.time()%pause - bucket.Instant(10*ms)
+		}
+	}
 	h.flush()
 	for part := range h.w.cfg.partitions {
 		h.unpark(part)
@@ -97,10 +108,18 @@ func (h *host) tick() {
 	h.after(10*ms, h.tick)
 }
 
+// isResting reports whether a node would skip this tick.
+func (h *host) isResting() bool {
+	return h.time() < h.restsUntil && h.m.Pacer().IsResting() && !h.m.HasWork(h.time())
+}
+
 // flush carries out what the machine wants. What it says travels as bytes, so that machines share nothing.
 func (h *host) flush() {
 	for {
 		out := h.m.Take()
+		if out.Changed {
+			h.restsUntil = 0
+		}
 		if h.w.cfg.summing {
 			h.sum(out)
 		}

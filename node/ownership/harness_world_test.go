@@ -53,6 +53,7 @@ type worldConfig struct {
 	disk              bool // restarted nodes know who the members were
 	unreachable       string
 	tracing, summing  bool
+	mayRest           bool // hosts let the cluster become quiet
 	thorough          bool // no claims stand
 	expect            int
 	join              time.Duration // how long new nodes look for a cluster; 0: 10 s

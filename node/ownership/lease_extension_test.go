@@ -202,6 +202,26 @@ func TestHeartbeatCoversEarlierLeases(t *testing.T) {
 	}
 }
 
+func TestQuietLeaseIsNoSignOfLoad(t *testing.T) {
+	var l ownLease
+	for _, c := range []struct {
+		at, wanted time.Duration
+		isQuiet    bool
+		extension  time.Duration
+		forLoad    time.Duration
+	}{
+		{1 * sec, 0, true, 2800 * ms, 0},
+		{2 * sec, 0, false, 1800 * ms, 0},
+		{2 * sec, 400 * ms, false, 1800 * ms, 400 * ms},
+		{3 * sec, 2 * sec, false, 2 * sec, 2 * sec},
+	} {
+		got := l.ask(bucket.Instant(c.at), Fence(1), c.wanted, c.isQuiet)
+		if got.extension != c.extension || got.forLoad() != c.forLoad {
+			t.Errorf("%+v: got %+v", c, got)
+		}
+	}
+}
+
 func TestRestartedVoterWaitsForExtendedLeases(t *testing.T) {
 	votes := map[string]func(*voting) bool{
 		"promise": (*voting).promisesJoin,

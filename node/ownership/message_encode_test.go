@@ -111,6 +111,17 @@ var same = cmp.Options{
 	cmp.AllowUnexported(extendedBeat{}, leaseTerms{}),
 }
 
+func TestGoldenBytesOfQuietHeartbeat(t *testing.T) {
+	hb := &Heartbeat{Incarnation: memberA.Incarnation, Seq: 1, State: Active}
+	got := Append(nil, &extendedBeat{hb, leaseTerms{isCalm: true, quiet: 7, extended: true, extension: 300, basis: 127}})
+	if want := Append(unhex(t, `18 01 07 01 ac02 7f 00 00`), hb); !bytes.Equal(got, want) {
+		t.Errorf("it is encoded as\n%x, other builds expect\n%x", got, want)
+	}
+	if _, err := Decode(Append(unhex(t, `18 01 07 01 06 7f 00 00`), hb)); err == nil {
+		t.Error("a quiet part above the extension is accepted")
+	}
+}
+
 func TestGoldenBytes(t *testing.T) {
 	var names []string
 	for _, c := range everyType() {

@@ -18,6 +18,9 @@ func TestBusyHistories(t *testing.T) { playHistories(t, playBusyHistory) }
 // cut off, and the links between the others fail in one direction.
 func TestPartialCutHistories(t *testing.T) { playHistories(t, playPartialCuts) }
 
+// TestQuietHistories injects faults just as a quiet period begins, within it, and while its leases run out.
+func TestQuietHistories(t *testing.T) { playHistories(t, playQuietHistory) }
+
 func playHistories(t *testing.T, play func(*world, *rand.Rand)) {
 	for i := range uint64(cmp.Or(*runsFlag, machine.Seeds(3, 10, 1000))) {
 		cfg := flagged(*seedFlag + i)
@@ -166,4 +169,66 @@ func playPartialCuts(w *world, r *rand.Rand) {
 		w.run(w.now + span(r, 200, 1200))
 	}
 	w.run(w.now + 4*sec)
+}
+
+func playQuietHistory(w *world, r *rand.Rand) {
+	w.finalizedAt = make(map[string]time.Duration)
+	w.cfg.mayRest = true
+	w.cfg.disk = false
+	w.cfg.join = time.Hour // a second founding would be a second cluster
+	w.cfg.forget = 10 * sec
+	w.cfg.removal = Removal(r.IntN(3))
+	network := w.cfg
+	w.boot(3 + r.IntN(3))
+	next := 100
+	join := func(string) {
+		next++
+		w.start(name(next))
+	}
+	faults := []func(id string){
+		join,
+		func(id string) { w.restartAfter(id, span(r, 0, 1000)) },
+		func(id string) { w.pause(id, span(r, 100, 5000)) },
+		func(id string) { w.oneWayFor(id, pick(r, w.living()), span(r, 500, 5000)) },
+		func(id string) { w.hosts[id].cpu.lag = span(r, 50, 500) },
+		func(id string) { w.hosts[id].staysQuick = true },
+		func(id string) {
+			if len(w.living()) > 3 {
+				w.leave(id)
+			}
+		},
+		func(id string) { // it is cut off with a quiet lease, and its voters restart or are outnumbered
+			restarts := r.IntN(2) == 0
+			for _, other := range except(w.living(), id) {
+				if restarts {
+					w.restartAfter(other, span(r, 0, 300))
+				} else if next < 105 {
+					join(id)
+				}
+			}
+			w.splitFor(only(id), span(r, 2000, 6000))
+		},
+	}
+	for episode := range 3 {
+		w.heal()
+		for _, h := range w.hosts {
+			h.cpu.lag = 0
+			h.staysQuick = false
+		}
+		if !w.runUntil(90*sec, func() bool { return w.countHosts(hasQuietLease) > 0 }) {
+			if episode == 0 || !w.hopeless() {
+				w.fail("the cluster does not become quiet: %s", w.unsettled())
+			}
+			return
+		}
+		w.cfg.loss, w.cfg.twice, w.cfg.late = network.loss, network.twice, network.late
+		w.run(w.now + span(r, 0, pick(r, []int{20, 200, 3000})))
+		for range 1 + r.IntN(3) { // the first fault ends the quiet period
+			if living := w.living(); len(living) > 0 {
+				pick(r, faults)(pick(r, living))
+			}
+			w.run(w.now + span(r, 0, pick(r, []int{50, 3500})))
+		}
+		w.run(w.now + 7*sec)
+	}
 }

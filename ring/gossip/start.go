@@ -171,7 +171,8 @@ func memberlistConfig(cfg Config, bound, advertised netip.AddrPort) *memberlist.
 	conf.AdvertiseAddr, conf.AdvertisePort = advertised.Addr().String(), int(advertised.Port())
 	conf.ProbeInterval, conf.ProbeTimeout = 500*time.Millisecond, 200*time.Millisecond
 	conf.SuspicionMult, conf.SuspicionMaxTimeoutMult = 4, 4
-	conf.GossipInterval, conf.GossipNodes = 200*time.Millisecond, 3
+	// This divides the probe interval and a second, so that an idle process wakes only four times a second.
+	conf.GossipInterval, conf.GossipNodes = 250*time.Millisecond, 4
 	conf.RetransmitMult = retransmitMult
 	conf.GossipToTheDeadTime = 30 * time.Second
 	conf.DeadNodeReclaimTime = time.Second

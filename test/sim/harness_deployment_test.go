@@ -52,11 +52,17 @@ var daily = []bucket.Limit{{Count: 10, Per: 24 * time.Hour, Burst: 10}}
 
 // newDeployment returns a deployment without instances.
 func newDeployment(t testing.TB, seed uint64) *deployment {
-	groups := []*fleetGroup{
+	return newDeploymentWith(t, seed, &fleetGroup{
+		policy: "closed", key: "one", perSec: 10, unreachable: policy.UnreachableDeny,
+		limits: []bucket.Limit{{Count: 5, Per: time.Second, Burst: 20, OwnerLoss: bucket.LossEmpty}},
+	})
+}
+
+// newDeploymentWith is like newDeployment, with other keys in place of the one that fails closed.
+func newDeploymentWith(t testing.TB, seed uint64, others ...*fleetGroup) *deployment {
+	groups := append([]*fleetGroup{
 		{policy: "hot", key: "one", perSec: 60, limits: []bucket.Limit{{Count: 50, Per: time.Second, Burst: 100}}},
-		{policy: "closed", key: "one", perSec: 10, unreachable: policy.UnreachableDeny,
-			limits: []bucket.Limit{{Count: 5, Per: time.Second, Burst: 20, OwnerLoss: bucket.LossEmpty}}},
-	}
+	}, others...)
 	for i := range 20 {
 		groups = append(groups, &fleetGroup{policy: "daily", key: fmt.Sprint(i), perSec: 2, limits: daily})
 	}

@@ -24,9 +24,9 @@ func (t *Ticker) Next() { t.timer.Reset(UntilTick(t.interval)) }
 // Stop stops the ticker.
 func (t *Ticker) Stop() { t.timer.Stop() }
 
-// AwaitTick sleeps until a millisecond before the next common tick, which takes less than Rest. The
-// tickers of a library that is started then are aligned with the node's.
-func AwaitTick() { time.Sleep(UntilTick(Rest) - time.Millisecond) }
+// AwaitTick sleeps until a millisecond before the next tick of an interval. The tickers of a library that is
+// started then are aligned with the node's.
+func AwaitTick(interval time.Duration) { time.Sleep(UntilTick(interval) - time.Millisecond) }
 
 // UntilTick returns the time until the next tick, which is positive and at most interval.
 // Multiples of a second tick on the second, and so do intervals that divide a second. Other multiples of

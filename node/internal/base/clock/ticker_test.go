@@ -45,7 +45,7 @@ func TestAwaitTick(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		zero := time.Now()
 		time.Sleep(37 * time.Millisecond)
-		if AwaitTick(); time.Since(zero) != Rest-time.Millisecond {
+		if AwaitTick(Rest); time.Since(zero) != Rest-time.Millisecond {
 			t.Errorf("it returned at %v, want a millisecond before %v", time.Since(zero), Rest)
 		}
 	})
