@@ -18,11 +18,11 @@ const routesTTL = 2 * time.Second
 // informed is what the informants have reported since this node was last a member.
 type informed struct {
 	seat.Cursor
-	active      bool
-	memberAt    bucket.Instant // when the informant last heard or was a member
-	quorumUntil bucket.Instant
-	ownerSlack  time.Duration // of the informant
-	quietLease  time.Duration // likewise
+	active         bool
+	memberAt       bucket.Instant // when the informant last heard or was a member
+	quorumUntil    bucket.Instant
+	ownerSlack     time.Duration // of the informant
+	hasQuietLeases bool          // likewise
 }
 
 // follows reports whether this node has its routes from an informant.
@@ -50,7 +50,7 @@ func (m machineSeat) RoutesSince(now bucket.Instant, since seat.Cursor) (r seat.
 	}
 	if m.pacing.extensions == slack.Allowed {
 		r.Slack = m.pacing.ownerSlack
-		r.QuietLease = pacer{m.Machine}.QuietLease(now)
+		r.Quiet = pacer{m.Machine}.HasQuietLeases(now)
 	}
 	if !r.Continues(since) {
 		since = seat.Cursor{}
@@ -102,7 +102,7 @@ func (m machineSeat) Follow(now bucket.Instant, since seat.Cursor, r seat.Routes
 	}
 	if r.Quorum {
 		in.ownerSlack = min(r.Slack, slack.Max)
-		in.quietLease = r.QuietLease
+		in.hasQuietLeases = r.Quiet
 		in.quorumUntil = now + bucket.Instant(routesTTL)
 	}
 	m.step(now)

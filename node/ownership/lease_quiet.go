@@ -70,18 +70,11 @@ func (m *Machine) isQuiet() bool {
 	})
 }
 
-func (m pacer) QuietLease(now bucket.Instant) time.Duration {
+func (m pacer) HasQuietLeases(now bucket.Instant) bool {
 	if m.follows() {
-		return m.informed.quietLease
+		return m.followsQuorum(now) && m.informed.hasQuietLeases
 	}
-	var longest time.Duration
-	if now < m.lease.quietUntil {
-		longest = time.Duration(m.lease.quietUntil - now)
-	}
-	for _, id := range m.list.members {
-		if h := m.heard[id]; h.terms.quiet > 0 {
-			longest = max(longest, m.fence()+h.terms.extension-time.Duration(now-h.at))
-		}
-	}
-	return longest
+	return now < m.lease.quietUntil || slices.ContainsFunc(m.list.members, func(id string) bool {
+		return m.heard[id].terms.quiet > 0 && m.hears(now, id)
+	})
 }

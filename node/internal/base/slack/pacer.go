@@ -29,8 +29,8 @@ type Pacer interface {
 	IsResting() bool
 	// Stir reports an event after which members may fail. It ends a quiet period, or delays the next.
 	Stir(now bucket.Instant)
-	// QuietLease returns how much longer the longest lease of a quiet period lasts, or 0.
-	QuietLease(now bucket.Instant) time.Duration
+	// HasQuietLeases reports whether some member still has the long lease of a quiet period.
+	HasQuietLeases(now bucket.Instant) bool
 
 	// UseDisk makes long extensions wait for a record on disk. wasClear tells whether the previous process
 	// has left a roster without that record.
