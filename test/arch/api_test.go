@@ -20,31 +20,34 @@ const apidiff = "golang.org/x/exp/cmd/apidiff@v0.0.0-20261121134650-e1094eeca1b5
 var accepted = map[string]map[string]string{
 	"5ffbfd2": {
 		"./transport.MinVersion: value changed from 8 to 14":  framesChange,
-		"./transport.MaxVersion: value changed from 10 to 17": framesChange,
+		"./transport.MaxVersion: value changed from 10 to 18": framesChange,
 	},
 	"d8053e0": {
 		"./transport.MinVersion: value changed from 10 to 14": framesChange,
-		"./transport.MaxVersion: value changed from 12 to 17": framesChange,
+		"./transport.MaxVersion: value changed from 12 to 18": framesChange,
 	},
 	"4d5d42a": {
 		"./transport.MinVersion: value changed from 10 to 14":    framesChange,
-		"./transport.MaxVersion: value changed from 13 to 17":    framesChange,
-		"./node.LatestClusterVersion: value changed from 1 to 5": versionChange,
+		"./transport.MaxVersion: value changed from 13 to 18":    framesChange,
+		"./node.LatestClusterVersion: value changed from 1 to 6": versionChange,
 	},
 	"80c86c5": {
 		"./transport.MinVersion: value changed from 13 to 14":    framesChange,
-		"./transport.MaxVersion: value changed from 14 to 17":    framesChange,
-		"./node.LatestClusterVersion: value changed from 2 to 5": versionChange,
+		"./transport.MaxVersion: value changed from 14 to 18":    framesChange,
+		"./node.LatestClusterVersion: value changed from 2 to 6": versionChange,
 	},
 	"f577c68": {
-		"./transport.MaxVersion: value changed from 15 to 17":    framesChange,
-		"./node.LatestClusterVersion: value changed from 3 to 5": versionChange,
+		"./transport.MaxVersion: value changed from 15 to 18":    framesChange,
+		"./node.LatestClusterVersion: value changed from 3 to 6": versionChange,
 	},
 	"33727ff": {
-		"./transport.MaxVersion: value changed from 16 to 17":    framesChange,
-		"./node.LatestClusterVersion: value changed from 4 to 5": versionChange,
+		"./transport.MaxVersion: value changed from 16 to 18":    framesChange,
+		"./node.LatestClusterVersion: value changed from 4 to 6": versionChange,
 	},
 	"ce21265": {
+		"./transport.MaxVersion: value changed from 17 to 18":    framesChange,
+		"./node.LatestClusterVersion: value changed from 5 to 6": versionChange,
+
 		"./node/ownership.(*Machine).Pacer: changed from func() github.com/drossel-dev/drossel/node/internal/base/pace.Pacer " +
 			"to func() github.com/drossel-dev/drossel/node/internal/base/slack.Pacer": internalResult,
 	},

@@ -128,10 +128,14 @@ func TestFinalizeUpgrade(t *testing.T) {
 	machine.Heavy(t)
 	t.Parallel()
 	withEachPeerRelease(t, func(t *testing.T, from origin) {
-		if from.isLatest() { // only its unfinalized clusters have something to finalize
-			from.version = 2
+		if from.isLatest() {
+			t.Skip("its finalized clusters have nothing to finalize")
 		}
 		testFinalizeUpgrade(t, from)
+	})
+	t.Run("unfinalized", func(t *testing.T) { // finalizing enables the features of all versions at once
+		t.Parallel()
+		testFinalizeUpgrade(t, origin{release.Last, 2})
 	})
 }
 
@@ -171,10 +175,10 @@ func testFinalizeUpgrade(t *testing.T, from origin) {
 	agreed(t, nodes...)
 	step("the upgrade", func() {
 		join(this, leave())
-		if !finalized(from.commit).isLatest() {
+		if highest := finalized(from.commit); !highest.isLatest() {
 			at("upgrade", "finalize").wants(t, 1, "n2 runs an older release")
 			at("upgrade", "status").wants(t, 0, "not finalized", "before you can finalize",
-				fmt.Sprintf("n2: uses %d, supports %[1]d", from.version))
+				fmt.Sprintf("n2: uses %d, supports %d", from.version, highest.version))
 		}
 		join(this, leave())
 	})
@@ -187,19 +191,19 @@ func testFinalizeUpgrade(t *testing.T, from origin) {
 		join(this, leave())
 		agreed(t, nodes...)
 	})
-	at("upgrade", "status").wants(t, 0, "not finalized", "all members are ready")
+	at("upgrade", "status").wants(t, 0, from.upgradeStatus(), "all members are ready")
 	nodes[0].logged(t, "the upgrade is not finalized", "drossel upgrade finalize")
 	doctor := at("doctor")
 	doctor.wants(t, doctor.code, "note: versions", "drossel upgrade finalize")
 	step("finalizing", func() {
-		at("upgrade", "finalize", "--reason", "stable").wants(t, 0, "finalized the cluster at version 5")
+		at("upgrade", "finalize", "--reason", "stable").wants(t, 0, "finalized the cluster at version 6")
 		at("upgrade", "finalize").wants(t, 0, "nothing changed")
 	})
 	at("upgrade", "status", "--json").wants(t, 0, `"finalized":true`, `"kept":true`)
 	at("audit", "--json").wants(t, 0, `"action":"upgrade.finalize"`, `"reason":"stable"`)
 	for _, d := range nodes {
-		if got := s.client.metrics(t, d)["drossel_cluster_version"]; got != 5 {
-			t.Errorf("drossel_cluster_version is %v at %s, want 5", got, d.name)
+		if got := s.client.metrics(t, d)["drossel_cluster_version"]; got != 6 {
+			t.Errorf("drossel_cluster_version is %v at %s, want 6", got, d.name)
 		}
 		if line := d.line("level=ERROR"); line != "" {
 			t.Error(line)
@@ -221,7 +225,7 @@ func TestReleasesAreKeptOut(t *testing.T) {
 			old := command{program: released(t, commit)}
 			dir, export := t.TempDir(), filepath.Join(t.TempDir(), "state")
 			d := startSwift(t, "--name", "new", "--data-dir", dir, "--unfinalized")
-			run(t, "upgrade", "finalize", "--addr", d.http).wants(t, 0, "finalized the cluster at version 5")
+			run(t, "upgrade", "finalize", "--addr", d.http).wants(t, 0, "finalized the cluster at version 6")
 			late := old.start(t, "--name", "old", "--join", d.gossip, "--join-timeout", "1s")
 			d.logged(t, "refused a node of an older release", "upgrade that node", "peer=old")
 			late.logged(t, "update the older node")
@@ -233,7 +237,7 @@ func TestReleasesAreKeptOut(t *testing.T) {
 
 			old.run(t, "serve", "--data-dir", dir, "--gossip", "127.0.0.1:0", "--grpc", "", "--http", "127.0.0.1:0").
 				wants(t, 1, "cannot be rolled back", "run a newer release")
-			run(t, "state", "export", dir, export).wants(t, 0, "cluster   version 5", "policies  0 revisions")
+			run(t, "state", "export", dir, export).wants(t, 0, "cluster   version 6", "policies  0 revisions")
 			advice := "use the release that wrote it"
 			if !slices.Contains(release.Since(release.Third), commit) {
 				advice = "use the program that has written it"

@@ -199,7 +199,7 @@ func TestZonesRollOutAndBack(t *testing.T) {
 	crash(true, "a1", "a2")
 	crash(false, "c1")
 	roll(true, "b2", "c1", "c2")
-	diagnosed(t, z.nodes["a1"], 0)
+	diagnosed(t, z.nodes["a1"], 0, "not finalized")
 	crash(true, "c1", "c2")
 	roll(false, "a1", "b1", "c1")
 	crash(false, "a2")
