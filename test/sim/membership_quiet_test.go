@@ -171,7 +171,7 @@ func TestQuietRolloutWithoutClose(t *testing.T) {
 func TestQuietKillsLoseNothingWithSpacing(t *testing.T) {
 	machine.SkipRace(t)
 	quietLifeBySize(t, func(_ *testing.T, d *deployment, n int) {
-		spacing := 5 * time.Second
+		spacing := 4 * time.Second
 		for _, p := range d.launchQuiet(max(n, 3), withoutRecovery) {
 			d.kill(p)
 			d.create(withoutRecovery, time.Second)
@@ -230,7 +230,7 @@ func TestQuietEndsAtAnObjection(t *testing.T) {
 			}
 		}
 	}
-	const plain = "policies:\n  a:\n    key: user\n    limits:\n"
+	const plain = "version: 1\npolicies:\n  a:\n    key: [user]\n    limits:\n"
 	for name, object := range map[string]func(*testing.T, *deployment){
 		"FailureTimeout": func(_ *testing.T, d *deployment) {
 			d.scaleUp(1, func(c *node.Config) { c.MaxOwners, c.FailureTimeout = 3, 400*ms })
@@ -245,7 +245,7 @@ func TestQuietEndsAtAnObjection(t *testing.T) {
 		},
 		"on_unreachable": apply(plain + "      - {rate: 5/s, on_unreachable: deny}\n"),
 		"slots":          apply(plain + "      - {in_flight: 5}\n"),
-		"credits":        apply(plain + "      - {credits: requests}\n"),
+		"credits":        apply(plain + "      - {credits: 10}\n"),
 		"API keys":       apply("api_keys: {}\n" + plain + "      - {rate: 5/s}\n"),
 	} {
 		quietLife(t, name, func(t *testing.T, d *deployment) {
