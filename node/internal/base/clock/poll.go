@@ -82,13 +82,35 @@ func PollWhile(ctx context.Context, interval time.Duration, wake <-chan struct{}
 		case <-ctx.Done():
 			return
 		case <-wake:
+			drain(ctx, interval, do)
 		}
-		for more := true; more; more = do() {
-			select {
-			case <-ctx.Done():
-				return
-			case <-time.After(UntilTick(interval)):
+	}
+}
+
+// WatchWhile is PollWhile for a job whose work can arise without a wake. While it sleeps, it also calls do
+// on each second, when the process is awake anyway. wake may be nil.
+func WatchWhile(ctx context.Context, interval time.Duration, wake <-chan struct{}, do func() (more bool)) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-wake:
+		case <-time.After(UntilTick(time.Second)):
+			if !do() {
+				continue
 			}
+		}
+		drain(ctx, interval, do)
+	}
+}
+
+// drain calls do at the given interval, until it reports no more work or ctx ends.
+func drain(ctx context.Context, interval time.Duration, do func() (more bool)) {
+	for more := true; more; more = do() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(UntilTick(interval)):
 		}
 	}
 }

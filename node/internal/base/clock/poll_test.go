@@ -99,3 +99,20 @@ func TestPollWhile(t *testing.T) {
 		}
 	})
 }
+
+func TestWatchWhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 3500*time.Millisecond)
+		defer cancel()
+		begun, wake := time.Now(), make(Wake, 1)
+		time.AfterFunc(2350*time.Millisecond, wake.Send)
+		var at []time.Duration
+		WatchWhile(ctx, 100*time.Millisecond, wake, func() bool {
+			at = append(at, time.Since(begun)/time.Millisecond)
+			return len(at) == 2 // work that has arisen without a wake
+		})
+		if want := []time.Duration{1000, 2000, 2100, 2400, 3000}; !slices.Equal(at, want) {
+			t.Errorf("called after %v ms, want %v", at, want)
+		}
+	})
+}
