@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
 )
 
 // pruneInterval is how often files are compared with Config.Retention.
@@ -21,7 +23,7 @@ func (m *Meter) pruneLoop(ctx context.Context, dir string) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(pruneInterval):
+		case <-time.After(clock.UntilTick(pruneInterval)):
 		}
 	}
 }

@@ -117,13 +117,11 @@ func pollFiles(poll func()) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		ticks := time.NewTicker(filePollInterval)
-		defer ticks.Stop()
 		for {
 			select {
 			case <-ctx.Done():
 				return
-			case <-ticks.C:
+			case <-time.After(onTheSecond(filePollInterval)):
 				poll()
 			}
 		}

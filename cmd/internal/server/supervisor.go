@@ -58,6 +58,11 @@ func (s serviceManager) report(unready error) {
 // How often readiness is checked while the node is not ready, and while it is.
 const unreadyInterval, readyInterval = 100 * time.Millisecond, 5 * time.Second
 
+// onTheSecond shortens a pause of whole seconds, so that it ends when the node's jobs wake the process.
+func onTheSecond(pause time.Duration) time.Duration {
+	return pause - time.Duration(time.Now().Nanosecond())
+}
+
 // publishReadiness keeps gRPC health checks and systemd in step with ready until stop is called. It
 // publishes the first result before it returns.
 func publishReadiness(ready func() error, servers []*health.Server, systemd serviceManager) (stop func()) {
@@ -78,7 +83,7 @@ func publishReadiness(ready func() error, servers []*health.Server, systemd serv
 		if err != nil {
 			return unreadyInterval
 		}
-		return readyInterval
+		return onTheSecond(readyInterval)
 	}
 	timer := time.NewTimer(publish())
 	ctx, cancel := context.WithCancel(context.Background())

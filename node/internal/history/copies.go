@@ -10,6 +10,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/history/totals"
 	"github.com/drossel-dev/drossel/transport"
@@ -61,7 +62,7 @@ func (s *Service) run(ctx context.Context) {
 			due = time.Time{}
 			pause = retryInterval
 		}
-		if s.cl.Sleep(ctx, pause) != nil {
+		if s.cl.Sleep(ctx, clock.UntilTick(pause)) != nil {
 			return
 		}
 	}

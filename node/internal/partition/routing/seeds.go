@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
 	"github.com/drossel-dev/drossel/node/ownership"
 	"github.com/drossel-dev/drossel/ring"
 	"github.com/drossel-dev/drossel/ring/gossip"
@@ -47,15 +48,20 @@ func (s seeds) rejoin(ctx context.Context, found bool) {
 		if !found {
 			pause, memberLeft = min(max((s.cl.Elapsed()-since)/10, minRejoin), maxRejoin), nil
 		}
-		if s.cl.View().Fleet > 0 {
+		isFleet := s.cl.View().Fleet > 0
+		if isFleet {
 			pause = max(pause, minFleetRejoin)
+		}
+		pause = pause/2 + rand.N(pause/2) // with jitter, so that nodes do not act together
+		if found && !isFleet {
+			pause = clock.UntilTick(pause.Truncate(time.Second))
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-memberLeft: // it may have been the last seed
 			found, since = false, s.cl.Elapsed()
-		case <-time.After(pause/2 + rand.N(pause/2)): // with jitter, so that nodes do not act together
+		case <-time.After(pause):
 			if found {
 				since = s.cl.Elapsed()
 			}

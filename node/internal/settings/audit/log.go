@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
 	"github.com/drossel-dev/drossel/node/logflood"
 	"github.com/drossel-dev/drossel/transport/access"
 )
@@ -241,7 +242,7 @@ func (l *Log) DeferWrites() { l.deferred = true }
 
 // Run deletes expired records until ctx ends.
 func (l *Log) Run(ctx context.Context) {
-	ticker := time.NewTicker(expireInterval)
+	ticker := clock.NewTicker(expireInterval)
 	defer ticker.Stop()
 	for {
 		l.mu.Lock()
@@ -254,6 +255,7 @@ func (l *Log) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
+			ticker.Next()
 		}
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
 )
 
 // maxExpiryWait bounds a wait for an expiry, because the wall clock may be set meanwhile.
@@ -93,7 +95,7 @@ func (s *Syncer) expireLoop(ctx context.Context) {
 		s.mu.Unlock()
 		var due <-chan time.Time
 		if !next.IsZero() {
-			due = time.After(min(next.Sub(now), maxExpiryWait))
+			due = time.After(min(next.Sub(now), clock.UntilTick(maxExpiryWait)))
 		}
 		select {
 		case <-ctx.Done():

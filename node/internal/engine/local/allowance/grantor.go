@@ -144,7 +144,7 @@ func (g *Grantor) await(ctx context.Context, pending []<-chan struct{}) {
 
 // run supervises the holders: often while a recall is open, and otherwise rarely.
 func (g *Grantor) run(ctx context.Context) {
-	next := time.NewTimer(unusedFor)
+	next := time.NewTimer(clock.UntilTick(unusedFor))
 	defer next.Stop()
 	wait := unusedFor
 	for {
@@ -160,6 +160,9 @@ func (g *Grantor) run(ctx context.Context) {
 			wait = min(g.supervise(), superviseInterval)
 		case <-next.C:
 			wait = g.supervise()
+		}
+		if wait == unusedFor {
+			wait = clock.UntilTick(wait)
 		}
 		next.Reset(wait)
 	}

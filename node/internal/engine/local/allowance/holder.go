@@ -169,7 +169,7 @@ func (h *Holder) run(ctx context.Context) {
 
 // maintain sends the reports of an account until it is retired.
 func (h *Holder) maintain(ctx context.Context, a *account) {
-	sweeps := time.NewTicker(sweepInterval)
+	sweeps := clock.NewTicker(sweepInterval)
 	defer sweeps.Stop()
 	phase := rand.N(reportInterval)
 	var next <-chan time.Time
@@ -179,6 +179,7 @@ func (h *Holder) maintain(ctx context.Context, a *account) {
 		case <-ctx.Done():
 			return
 		case <-sweeps.C:
+			sweeps.Next()
 			h.sweep(a)
 			if a.retire(h.cl.Now()) {
 				h.close(a)

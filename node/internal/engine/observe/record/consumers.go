@@ -8,6 +8,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
 	"github.com/drossel-dev/drossel/node/internal/engine/observe/denials"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
 )
@@ -117,7 +118,7 @@ func (r *Denials) watch(k *rules.Key) (limits uint16) {
 
 // watchKeys looks at the long limits of busy keys and expires old records, until ctx ends.
 func (r *Denials) watchKeys(ctx context.Context) {
-	expiry := time.NewTicker(time.Minute)
+	expiry := clock.NewTicker(time.Minute)
 	defer expiry.Stop()
 	keys, pause := r.toWatch, (<-chan time.Time)(nil)
 	for {
@@ -125,6 +126,7 @@ func (r *Denials) watchKeys(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case now := <-expiry.C:
+			expiry.Next()
 			r.Log.Expire(now)
 		case <-pause:
 			keys = r.toWatch
