@@ -19,6 +19,7 @@ const (
 func (c *Client) Announce(fingerprint string) {
 	for _, e := range c.endpoints {
 		e.fingerprint.Store(&fingerprint)
+		e.wake.Send()
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/sony/gobreaker/v2"
 
 	"github.com/drossel-dev/drossel/bucket/redis"
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
 )
 
 // After a failover behind one address, such as a DNS name or a Kubernetes Service, open connections
@@ -18,6 +19,8 @@ import (
 // soon as a new one can.
 
 const (
+	// repairInterval is how late a failing endpoint may get its next probe, or new connections.
+	repairInterval = probeInterval / 10
 	// reconnectInterval is the minimum time between two attempts to replace the connections.
 	reconnectInterval = time.Second
 	// retireDelay is how long replaced connections stay open for the calls that still use them.
@@ -34,7 +37,7 @@ func (e *endpoint) watch(ctx context.Context) {
 		background.Go(func() { warmUp(ctx, *c) })
 	}
 	var attempted, announced time.Time
-	for sleep(ctx, probeInterval) {
+	clock.WatchWhile(ctx, repairInterval, e.wake, func() (more bool) {
 		if e.stale.Load() && time.Since(attempted) >= reconnectInterval {
 			if old := e.reconnect(ctx); old != nil {
 				background.Go(func() {
@@ -51,7 +54,8 @@ func (e *endpoint) watch(ctx context.Context) {
 			announced = time.Now()
 			background.Go(func() { e.announce(ctx) })
 		}
-	}
+		return e.stale.Load() || e.breaker.State() != gobreaker.StateClosed
+	})
 }
 
 // sleep waits for d, and reports whether ctx is still active.
@@ -120,6 +124,7 @@ func (e *endpoint) noteFailure(c *rueidis.Client, err error) {
 	e.lastErr.Store(&err)
 	if kind := KindOf(err); c == e.client.Load() && (kind == ReadOnly || kind == Loading || kind == NoReplicas) {
 		e.stale.Store(true)
+		e.wake.Send()
 	}
 }
 

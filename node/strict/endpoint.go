@@ -12,6 +12,7 @@ import (
 	"github.com/sony/gobreaker/v2"
 
 	"github.com/drossel-dev/drossel/bucket/redis"
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
 	"github.com/drossel-dev/drossel/node/internal/base/slack"
 )
 
@@ -28,6 +29,8 @@ type endpoint struct {
 	replicas replicaTracker
 	// connected is closed once client is set.
 	connected chan struct{}
+	// wake signals watch that the endpoint fails, or has a new fingerprint.
+	wake clock.Wake
 	// stale is set while the connections may lead to a former master. lastErr is set by then.
 	stale atomic.Bool
 	// lastErr is the last error of a call or a probe, for the log.
@@ -59,6 +62,7 @@ const (
 
 func newEndpoint(name string, option rueidis.ClientOption, log *slog.Logger) *endpoint {
 	e := &endpoint{name: name, option: option, log: log.With("redis", name), connected: make(chan struct{})}
+	e.wake = make(clock.Wake, 1)
 	e.counts.latency = newLatency(e.name)
 	e.breaker = gobreaker.NewTwoStepCircuitBreaker[any](gobreaker.Settings{
 		Name: e.name, MaxRequests: 1, Interval: tripInterval, Timeout: probeInterval,
@@ -70,6 +74,7 @@ func newEndpoint(name string, option rueidis.ClientOption, log *slog.Logger) *en
 		OnStateChange: func(_ string, from, to gobreaker.State) {
 			switch {
 			case from == gobreaker.StateClosed:
+				e.wake.Send()
 				err := *e.lastErr.Load()
 				e.log.Warn("redis is failing: strict limits use their fallbacks until it recovers; "+
 					"check its load, its log and the network to it",

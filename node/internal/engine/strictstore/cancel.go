@@ -60,6 +60,7 @@ func (lim *Limiter) cancelAfter(u *Unanswered, delay time.Duration) {
 	}
 	lim.cancellations.pending.Add(1)
 	lim.cancellations.add(cancellation{u, lim.clock.Now() + bucket.Instant(delay)})
+	lim.cancelWake.Send()
 }
 
 // cancelAll makes one attempt for each cancellation that is due.

@@ -481,3 +481,33 @@ func TestLargeBacklogIsSampledWhileStoreIsDown(t *testing.T) {
 		}
 	})
 }
+
+func TestWorkWakesTheLoops(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, s := run(t)
+		l := limitsOf(policy.Strictness{Prefetch: 10}, perYear(100, 1))
+		wantAfter := func(work string, wait time.Duration, want int64) {
+			t.Helper()
+			time.Sleep(wait)
+			synctest.Wait()
+			if left := remaining(t, s, l); left != want {
+				t.Errorf("%v after %s: %d are left, want %d", wait, work, left, want)
+			}
+			settled(t, c)
+		}
+		time.Sleep(5*time.Second + time.Millisecond)
+		c.ChargeLater(l, key, []int64{5})
+		wantAfter("a charge", chargeInterval, 95)
+
+		s.set(losesAnswers)
+		lost := unanswered(t, c, l, request(5))
+		s.set(works)
+		c.Drop(lost)
+		wantAfter("a cancellation", chargeInterval, 95)
+
+		r := request(1)
+		r.MayPrefetch = true
+		decide(t, c, l, r)
+		wantAfter("a prefetch", prefetchSpendTime+prefetchSweepInterval, 94)
+	})
+}
