@@ -104,6 +104,20 @@ func TestOneEventPerThresholdAndPeriod(t *testing.T) {
 	}
 }
 
+func TestThresholdWakesTheWatcher(t *testing.T) {
+	const policies = `policies: {api: {key: [user], limits: [{name: plan, quota: 100/day, notify: [80%]}]}}`
+	notifying(t, policies, func(t *testing.T, in *inbox, nodes []*Node) {
+		time.Sleep(5*time.Second + time.Millisecond)
+		check(t, nodes[0], spend("ann", 80))
+		time.Sleep(500 * time.Millisecond)
+		synctest.Wait()
+		if made := nodes[0].Stats().Notifications.Made; made != 1 {
+			t.Errorf("%d notifications after half a second, want 1", made)
+		}
+		in.wants(t, "ann plan 80% 80/100")
+	})
+}
+
 func TestThresholdsOfShardedQuota(t *testing.T) {
 	const policies = `policies: {api: {key: [user], consistency: strict, strict: {shards: 4},
   limits: [{quota: 100/day, notify: [80%]}]}}`

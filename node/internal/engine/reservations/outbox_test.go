@@ -2,7 +2,9 @@ package reservations
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -269,5 +271,42 @@ func TestCopiesForReplayDoNotDisplaceUsage(t *testing.T) {
 	o.Deliver(&u)
 	if len(o.heard) != 1 || o.dropped.Load() != 0 {
 		t.Errorf("%d settlements were sent and %d dropped, want 1 and 0", len(o.heard), o.dropped.Load())
+	}
+}
+
+func TestOutboxWakesForUpdates(t *testing.T) {
+	for name, keep := range map[string]func(*Outbox, *Update){"remote": (*Outbox).keep, "local": (*Outbox).keepLocal} {
+		synctest.Test(t, func(t *testing.T) {
+			var owner, sent, visits atomic.Int64
+			began := time.Now()
+			o := newOutbox(outboxConfig{
+				post: func(_ *Update, done func(result)) {
+					sent.Add(1)
+					done(accepted)
+				},
+				routes: func() any {
+					visits.Add(1)
+					return owner.Load()
+				},
+				owner:     func(int) int { return int(owner.Load()) },
+				elapsed:   func() time.Duration { return time.Since(began) },
+				timeOfDay: time.Now,
+			})
+			go o.run(t.Context())
+			time.Sleep(time.Minute + time.Millisecond)
+			keep(o, new(newOwner(t).update(booking.Settle, 1)))
+			time.Sleep(keepFor - time.Second)
+			owner.Add(1)
+			time.Sleep(interval)
+			if n := sent.Load(); n != 1 {
+				t.Errorf("%s: the new owner has got %d updates, want 1", name, n)
+			}
+			time.Sleep(time.Minute)
+			visits.Store(0)
+			time.Sleep(time.Minute)
+			if n := visits.Load(); n != 0 {
+				t.Errorf("%s: the idle outbox has run %d times", name, n)
+			}
+		})
 	}
 }

@@ -124,6 +124,12 @@ func (j *journal) compact(listed int, list func() []*key) {
 	}
 }
 
+func (j *journal) isEmpty() bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.lines == 0
+}
+
 func (j *journal) closeFile() {
 	if j.file != nil {
 		j.file.Close()

@@ -37,6 +37,7 @@ type Watcher struct {
 	keys    *shardmap.Map[*entry] // nil without a webhook
 	journal journal
 
+	wake    clock.Wake // signals a new key
 	watched atomic.Int64
 	dropped atomic.Uint64
 	roundMu sync.Mutex // serializes rounds, and guards entry.sent
@@ -66,7 +67,7 @@ const (
 // New returns a Watcher that continues with the journal of an earlier process, and registers its call and its
 // goroutine.
 func New(cfg Config) *Watcher {
-	w := &Watcher{cfg: cfg, cl: cfg.Cluster}
+	w := &Watcher{cfg: cfg, cl: cfg.Cluster, wake: make(clock.Wake, 1)}
 	quotasCall.Handle(&w.cl.Mux, w.serve)
 	if cfg.Webhook == nil {
 		return w
@@ -78,6 +79,7 @@ func New(cfg Config) *Watcher {
 	for _, k := range w.journal.recover() {
 		w.add(k, nil, lateReads, denial{})
 	}
+	w.wake.Send() // the journal may have only torn lines
 	w.cl.Go(w.run)
 	return w
 }
@@ -186,6 +188,7 @@ func (w *Watcher) add(k *key, variant *policy.Policy, reads int, d denial) (isNe
 		e = new(entry)
 		s.Put(k.ID, e)
 		w.watched.Add(1)
+		w.wake.Send()
 	}
 	if isNew || variant != nil { // a request is newer than a reservation
 		e.key = k
@@ -230,7 +233,10 @@ func (w *Watcher) Changed(keys []json.RawMessage) {
 
 func (w *Watcher) run(ctx context.Context) {
 	defer w.journal.close()
-	clock.Poll(ctx, interval, func() { w.round(ctx) })
+	clock.PollWhile(ctx, interval, w.wake, func() (more bool) {
+		w.round(ctx)
+		return w.watched.Load() > 0 || !w.journal.isEmpty()
+	})
 }
 
 // drainTimeout bounds the last round of a node that leaves.
