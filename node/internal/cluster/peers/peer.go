@@ -166,6 +166,7 @@ func (p *Peer) setState(s state, err error) {
 	p.mu.Unlock()
 	if s >= down {
 		p.holdEnds.clear()
+		p.set.Suspect.Send()
 	}
 	failLate(late)
 	for _, c := range lost {

@@ -160,6 +160,24 @@ func TestAnswers(t *testing.T) {
 	})
 }
 
+func TestFailuresMakeLinksSuspect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, p := connected(t, new(other), 0)
+		if len(s.Suspect) != 0 || p.MayStall() {
+			t.Fatal("a new connection is suspect")
+		}
+		c := call(s, limits(t), 1, 10*time.Millisecond)
+		p.Send(c)
+		<-c.Done()
+		<-s.Suspect
+		if !p.MayStall() {
+			t.Error("a timeout has started no stall")
+		}
+		p.setState(down, nil)
+		<-s.Suspect
+	})
+}
+
 // TestAbandonedCallsAreNotRetained: what is given up while answers do not come back is not kept.
 func TestAbandonedCallsAreNotRetained(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
