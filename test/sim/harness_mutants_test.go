@@ -91,7 +91,7 @@ var mutants = []mutant{
 	{"replicas are not updated", "test/sim", "TestCrash",
 		"node/internal/partition/replicate.go", "	for _, id := range m.owned.ChangedBeyond(part, horizon, buf[:0]) {", "	for _, id := range m.owned.ChangedBeyond(part, horizon, buf[:0])[:0] {"},
 	{"a takeover ignores the replica", "test/sim", "TestCrash",
-		"node/internal/partition/apply.go", "		m.tables.move(a.Partition, replica, owned)", "		m.tables.clear(a.Partition, owned)"},
+		"node/internal/partition/apply.go", "		m.move(a.Partition, replica, owned)", "		m.tables.clear(a.Partition, owned)"},
 	{"replicas ignore zones", "test/sim", "TestFleetZones",
 		"node/ownership/placement_replica.go", "	ids = m.zones.current.outside(m.cfg.Zone, ids)\n", ""},
 	{"successors ignore zones", "test/sim", "TestZoneLoss",

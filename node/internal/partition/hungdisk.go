@@ -23,11 +23,12 @@ const (
 
 var hungDiskCall = cluster.Call[cluster.None, cluster.None]{Method: cluster.AnnounceHungDisk}
 
-// announceHungDisk tells all peers while this node's disk hangs or fails, until ctx ends.
+// announceHungDisk tells all peers while this node's disk hangs or fails, until ctx ends. A store does not
+// signal a hang, so a working disk is checked once a second.
 func (m *Manager) announceHungDisk(ctx context.Context) {
-	clock.Poll(ctx, announceInterval, func() {
+	clock.WatchWhile(ctx, announceInterval, nil, func() (more bool) {
 		if !m.cfg.DiskHangs() && !m.diskFails() {
-			return
+			return false
 		}
 		m.avoid(m.cfg.Name)
 		ctx, cancel := context.WithTimeout(ctx, announceInterval)
@@ -35,6 +36,7 @@ func (m *Manager) announceHungDisk(ctx context.Context) {
 		cluster.FanOut(slices.Collect(m.cfg.Peers.IDs()), func(id string) (cluster.None, error) {
 			return hungDiskCall.Ask(ctx, m.cfg.Peers, id, cluster.None{})
 		})
+		return true
 	})
 }
 

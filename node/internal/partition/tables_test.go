@@ -2,6 +2,9 @@ package partition
 
 import (
 	"testing"
+
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
 )
 
 // TestBillsMoveWithBuckets: the record of charged debts goes where the partition goes.
@@ -18,5 +21,26 @@ func TestBillsMoveWithBuckets(t *testing.T) {
 	}
 	if e.tables.clear(1, owned); e.tables[owned].Ledgers[1].Debts != nil {
 		t.Error("a partition that was removed has bills")
+	}
+}
+
+func TestNewDataWakesJobs(t *testing.T) {
+	// A failed import may have stored a part of its blob.
+	for name, c := range map[string]struct {
+		fill   func(*Manager)
+		booked int
+	}{
+		"takeover": {func(m *Manager) { m.move(1, replica, owned) }, 1},
+		"restore":  {func(m *Manager) { _ = m.importBatch(&table.Batch{Partition: 1}) }, 1},
+		"replica":  {func(m *Manager) { _ = m.importBlob(1, replica, nil) }, 0},
+	} {
+		m := newManager(t, nil, nil)
+		m.cfg.Booked = make(clock.Wake, 1)
+		m.cfg.Unsaved = make(clock.Wake, 1)
+		c.fill(m)
+		if len(m.cfg.Booked) != c.booked || len(m.cfg.Unsaved) != 1 {
+			t.Errorf("%s: %d wakes for reservations and %d for entries, want %d and 1",
+				name, len(m.cfg.Booked), len(m.cfg.Unsaved), c.booked)
+		}
 	}
 }

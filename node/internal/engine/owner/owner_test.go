@@ -96,6 +96,20 @@ func TestReservationExpires(t *testing.T) {
 	})
 }
 
+func TestShortReservationWakesTheExpiry(t *testing.T) {
+	run(t, func(t *testing.T, n testNode) {
+		time.Sleep(5*time.Second + 10*time.Millisecond)
+		c := bookingOf(booking.Ask, 1, 5)
+		c.Booking.Life = 200 * time.Millisecond
+		n.apply(c)
+		time.Sleep(c.Booking.Life + expiryInterval)
+		synctest.Wait()
+		if open := n.Table.Stats().Reservations; open != 0 {
+			t.Errorf("%d reservations are still open", open)
+		}
+	})
+}
+
 func TestCounters(t *testing.T) {
 	run(t, func(t *testing.T, n testNode) {
 		a := n.apply(transport.Check{Cells: countOf(2).Cells + countOf(3).Cells})

@@ -38,6 +38,7 @@ func (s *Settings) Put(part int, entries []table.Entry, saved bool) {
 		merged := s.mergeOwned(part, e)
 		s.cfg.Owned.LoadEntries(part, []table.Entry{merged}, saved && merged == e)
 	}
+	s.Unsaved.Send()
 }
 
 // Stored returns the entry of a key in a store. Its number is 0 if there is none.

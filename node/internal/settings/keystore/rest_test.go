@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/transport"
 )
 
 func TestOfferDuringRestIsOnlyDelayed(t *testing.T) {
@@ -23,6 +24,31 @@ func TestOfferDuringRestIsOnlyDelayed(t *testing.T) {
 			if after := n.textOf(t, id(1)); during != "" || after != "x" {
 				t.Errorf("the override is %q during a rest of %v, and %q after it", during, rest, after)
 			}
+		})
+	}
+}
+
+func TestEntriesWakeTheWriter(t *testing.T) {
+	e := table.Entry{ID: id(1), Number: 7, Text: "x"}
+	for name, put := range map[string]func(*node){
+		"loaded": func(n *node) { n.Put(partition(e.ID), []table.Entry{e}, false) },
+		"set":    func(n *node) { n.set(new(transport.Entry(e)), unconditional) },
+		"replicated": func(n *node) {
+			n.cfg.Copies.LoadEntries(partition(e.ID), []table.Entry{e}, false)
+			n.Unsaved.Send()
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newCluster(t, "a")[0]
+			run(t, n.saveLoop)
+			time.Sleep(5*time.Second + time.Millisecond)
+			put(n)
+			time.Sleep(saveInterval)
+			n.locked(func() {
+				if got := n.disk[e.ID]; got != e {
+					t.Errorf("%s: the disk has %+v, want %+v", name, got, e)
+				}
+			})
 		})
 	}
 }
