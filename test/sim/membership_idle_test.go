@@ -11,8 +11,8 @@ import (
 	"github.com/drossel-dev/drossel/test/machine"
 )
 
-// fastJobs matches the loops that are still allowed to run between seconds.
-var fastJobs = regexp.MustCompile(`clock\.(PollOrRest|PollApart)`)
+// diskWriter matches the only job that runs between seconds.
+var diskWriter = regexp.MustCompile(`clock\.PollApart\s+\S+\(\*Manager\)\.Run\.func`)
 
 // clockWaits counts the waits in package clock that have ended while blocking was profiled, by call stack.
 func clockWaits() map[string]int64 {
@@ -28,7 +28,7 @@ func clockWaits() map[string]int64 {
 			f, more = frames.Next()
 			stack += "\n\t" + f.Function
 		}
-		if strings.Contains(stack, "/base/clock.") && !fastJobs.MatchString(stack) {
+		if strings.Contains(stack, "/base/clock.") && !diskWriter.MatchString(stack) {
 			waits[stack] += r.Count
 		}
 	}

@@ -126,36 +126,8 @@ func (w Wake) Send() {
 	}
 }
 
-// Rest is the interval of PollOrRest while it is idle.
+// Rest is the interval of the common tick, on which the jobs of a node wake together.
 const Rest = 100 * time.Millisecond
-
-// PollOrRest is like Poll, but slows down when there is no work. While do reports that it is idle,
-// it is called only once per Rest, until wake receives. wake may be nil. The argument of do is true
-// after an idle interval. interval must divide Rest.
-func PollOrRest(ctx context.Context, interval time.Duration, wake <-chan struct{}, do func(wasIdle bool) (idle bool)) {
-	idle := false
-	next := time.NewTimer(interval)
-	defer next.Stop()
-	for {
-		var woken <-chan struct{}
-		if idle {
-			woken = wake
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-woken:
-			idle = false
-		case <-next.C:
-			idle = do(idle)
-		}
-		step := interval
-		if idle {
-			step = Rest
-		}
-		next.Reset(UntilTick(step))
-	}
-}
 
 // Await returns nil as soon as done returns true. It calls done at once, and then at the given
 // interval. If ctx ends first, Await returns its cause.
