@@ -43,3 +43,35 @@ func TestChangedBeyond(t *testing.T) {
 		t.Errorf("only %d changes were omitted", omitted)
 	}
 }
+
+func TestSkipRefilled(t *testing.T) {
+	const second = bucket.Instant(time.Second)
+	limits := NewLimits(10)
+	g, err := limits.Intern([]bucket.Limit{{Count: 1, Per: time.Second, Burst: 100}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	owner, _ := New(1, 1<<20, limits, Lending{})
+	wake := make(chan struct{}, 1)
+	owner.NotifyChanges(wake)
+	owner.Track(0, true)
+	owner.SkipRefilled(4 * second)
+	take := func(key uint64, want bool) {
+		t.Helper()
+		if _, _, err := owner.Take(0, bucket.ID{Hi: key}, g, second, 1); err != nil {
+			t.Fatal(err)
+		}
+		if owner.HasChanged() != want || (len(wake) == 1) != want {
+			t.Fatalf("changed: %v, with %d notifications; want %v", owner.HasChanged(), len(wake), want)
+		}
+	}
+	for range 3 {
+		take(1, false)
+	}
+	take(1, true) // the fourth token refills after the horizon
+	owner.Changed(0, nil)
+	<-wake
+	take(2, false)
+	owner.SkipRefilled(0)
+	take(2, true)
+}

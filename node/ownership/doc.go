@@ -29,7 +29,7 @@
 //
 //	machine*    the state and the step function; acts, queries and reports for the node
 //	member*     the list, and how nodes found, join, leave and change it; incarnations
-//	lease*      claims, heartbeats and votes; extended leases, and the pace
+//	lease*      claims, heartbeats and votes; extended and quiet leases, and the pace
 //	placement*  where partitions and their copies belong, and transfers
 //	takeover*   suspicion, the confirmation of a loss, and takeovers
 //	recovery*   resuming after all members have stopped, or without a quorum

@@ -283,3 +283,19 @@ func TestQuietNeedsVersionAndNoDisk(t *testing.T) {
 		})
 	}
 }
+
+func TestQuietBrokenLink(t *testing.T) {
+	machine.SkipRace(t)
+	quietLife(t, "silent", func(t *testing.T, d *deployment) {
+		pods := d.launchQuiet(3, nil)
+		d.fault(false)
+		d.network.Cut(pods[0].addr.String(), pods[1].addr.String())
+		d.network.Cut(pods[1].addr.String(), pods[0].addr.String())
+		for began := time.Now(); time.Since(began) < 2500*ms; time.Sleep(50 * ms) {
+			d.probe(pods[0], d.freshKeys("daily")[:10], 1)
+		}
+		if !d.ownersDecide(pods[0]) {
+			t.Error("fallbacks still decide after the time that the manual allows for a detour")
+		}
+	})
+}

@@ -948,6 +948,7 @@ derived:
       ring_partitions: &total The total number of partitions.
       copies: &copies The number of partitions that it replicates.
       authority_seconds: How much longer it may decide without hearing from another member.
+      quiet: Owners have the long lease of a quiet cluster, so a takeover needs about 3 s.
       waits: &waits What keeps it from working fully.
       policies: The policies in force.
       overruled: *overruled

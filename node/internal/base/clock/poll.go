@@ -32,7 +32,7 @@ type Effort uint8
 const (
 	Idle  Effort = iota // nothing, and new work sends to the job's wake channel
 	Light               // too little to delay a request
-	Heavy
+	Heavy               // enough for that
 )
 
 // PollApart is like Poll. But after a Heavy call, the calls leave the common tick for a phase that depends
