@@ -163,7 +163,7 @@ func (s *clusterStatus) print(out io.Writer) error {
 		perSecond(s.Admitted), perSecond(s.Denied), perSecond(s.Fallback)))
 	row("Open breakers", cmp.Or(strings.Join(s.OpenBreakers, ", "), "none"))
 	if s.Quiet {
-		row("Takeover", "about 3 s after a crash, because the cluster is quiet; --failure-timeout 400ms keeps 0.4 s")
+		row("Takeover", "about 3 s, because the cluster is quiet; --failure-timeout 400ms keeps 0.4 s")
 	}
 	if s.Finalized != nil && !*s.Finalized {
 		row("Upgrade", "not finalized; see drossel upgrade status")
