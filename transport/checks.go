@@ -17,6 +17,8 @@ type Check struct {
 	ID     bucket.ID
 	// Limits is the Ref of a LimitsBody sent in this frame or earlier on the stream.
 	Limits uint32
+	// Name, if non-zero, is a hash of the name of an inline limit. It requires frame version 18.
+	Name uint32
 	// Cost is the cost for every limit, or the largest of Costs. It is 0 to bucket.MaxTokens.
 	Cost int64
 	// Costs holds one cost per limit, each 0 to bucket.MaxTokens. It is nil if all costs are equal.
@@ -118,7 +120,7 @@ func AppendChecks(b []byte, f *ChecksFrame) []byte {
 		b = append(b, flags)
 		b = appendID(b, c.ID)
 		b = binary.AppendUvarint(b, c.Number)
-		b = binary.AppendUvarint(b, uint64(c.Limits))
+		b = binary.AppendUvarint(b, uint64(c.Name)<<32|uint64(c.Limits))
 		b = binary.AppendUvarint(b, uint64(c.Cost))
 		b = binary.AppendUvarint(b, uint64(c.Within.Microseconds()))
 		if flags&flagDemand != 0 {
@@ -153,10 +155,10 @@ func DecodeChecks(frame []byte, f *ChecksFrame) error {
 			Leases: flags&flagLeases != 0,
 			ID:     r.id(),
 			Number: r.Uvarint(),
-			Limits: r.ref(),
-			Cost:   r.UpTo(bucket.MaxTokens),
-			Within: min(time.Duration(min(r.Uvarint(), maxTimeoutMicros))*time.Microsecond, time.Hour),
 		}
+		c.Limits, c.Name = r.namedRef()
+		c.Cost = r.UpTo(bucket.MaxTokens)
+		c.Within = min(time.Duration(min(r.Uvarint(), maxTimeoutMicros))*time.Microsecond, time.Hour)
 		switch {
 		case flags&flagDemand == 0:
 		case c.Refund && !c.Look:

@@ -104,3 +104,13 @@ func (r *reader) limits(bodies []LimitsBody) []LimitsBody {
 
 // ref reads the Ref of a limit group.
 func (r *reader) ref() uint32 { return uint32(r.UpTo(MaxLimitsRefs - 1)) }
+
+// namedRef reads a Ref, and the hash of a name in the bits above it.
+func (r *reader) namedRef() (ref, name uint32) {
+	v := r.Uvarint()
+	if uint32(v) >= MaxLimitsRefs {
+		r.Fail("limits %d, want less than %d", uint32(v), MaxLimitsRefs)
+		return 0, 0
+	}
+	return uint32(v), uint32(v >> 32)
+}

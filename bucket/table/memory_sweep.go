@@ -117,7 +117,7 @@ func (t *Table) sweepUnused(p *partition, s *slab, now, grace bucket.Instant) (r
 				t.coolIfIdle(p, slot, g, now)
 			}
 			if !isHot(slot[metaWord]) && !p.hasPendingChange(slot) && !t.usesInactive(p, slot, now) &&
-				!t.inGrace(p, slot, g, now, grace, &kept) && t.dropIfNew(p, slot, g, now) {
+				!t.inGrace(p, slot, g, now, grace, &kept) && !t.hasJustRefilled(slot, g, now) && t.dropIfNew(p, slot, g, now) {
 				t.dropInactive(p, slot)
 				s.remove(i) // another slot may have shifted to i, so do not advance
 				g.Release()
@@ -128,6 +128,22 @@ func (t *Table) sweepUnused(p *partition, s *slab, now, grace bucket.Instant) (r
 		i++
 	}
 	return removed, kept
+}
+
+// KeepRefilled makes sweeps keep a token bucket for d after it has filled. A Debit can then be dated back
+// by up to d. In a new bucket, the refill of that time would count twice.
+func (t *Table) KeepRefilled(d time.Duration) { t.keepRefilled.Store(int64(d)) }
+
+// hasJustRefilled reports whether KeepRefilled applies to a slot.
+func (t *Table) hasJustRefilled(slot []uint64, g *Group, now bucket.Instant) bool {
+	keep := bucket.Instant(t.keepRefilled.Load())
+	for i := 0; keep > 0 && i < len(g.limits); i++ {
+		l, s := &g.limits[i], load(slot, i)
+		if l.Algorithm == bucket.TokenBucket && (s.Last > now-keep || s.Look(l, now-keep, 0).Remaining < l.Burst) {
+			return true
+		}
+	}
+	return false
 }
 
 // dropIfNew reports whether a group is equivalent to a new one, and if so frees all its log

@@ -37,7 +37,8 @@ type Table struct {
 	refused          atomic.Uint64
 	refusedAt        atomic.Int64 // the instant of the last refusal, or neverRefused
 	changed          changeLists
-	tracksUnsaved    bool // see SaveEntries
+	keepRefilled     atomic.Int64 // a time.Duration: see KeepRefilled
+	tracksUnsaved    bool         // see SaveEntries
 
 	// hasUnsaved is indexed by partition. It lets Unsaved skip the lock of those that have no new entries.
 	hasUnsaved  []atomic.Bool
@@ -342,10 +343,20 @@ func (t *Table) newSlot(p *partition, id bucket.ID, g *Group, now bucket.Instant
 
 // freshSlot creates a slot with the states of a new key. The error is ErrFull.
 func (t *Table) freshSlot(p *partition, id bucket.ID, g *Group, now bucket.Instant) ([]uint64, error) {
-	slot, err := t.newSlot(p, id, g, now)
-	if err != nil {
-		return nil, err
+	slot, err := t.untouchedSlot(p, id, g, now)
+	if err == nil {
+		p.touchUsed(slot)
 	}
+	return slot, err
+}
+
+// untouchedSlot is freshSlot, but the caller must mark the slot as changed.
+func (t *Table) untouchedSlot(p *partition, id bucket.ID, g *Group, now bucket.Instant) ([]uint64, error) {
+	slab, ok := t.slabWithRoom(p, id, len(g.limits), now)
+	if !ok {
+		return nil, t.refuse(now)
+	}
+	slot := insertUntouched(slab, id, g)
 	var buf [MaxStates]bucket.State
 	s := t.initialStates(p, g, &buf, now)
 	storeStates(slot, s.States)

@@ -54,7 +54,7 @@ func (t *Table) charge(
 			cur = t.limits.withOverride(g, NameOf(p.entryText(id)))
 			defer cur.Release()
 		}
-		if slot, err = t.freshSlot(p, id, cur, now); err != nil {
+		if slot, err = t.untouchedSlot(p, id, cur, now); err != nil {
 			return err
 		}
 	}
@@ -76,7 +76,7 @@ func (t *Table) charge(
 		s.Debit(now, tokens, cur.mapCosts(g, perLimit))
 	}
 	storeStates(slot, s.States)
-	p.touchUsed(slot)
+	t.touchCharged(p, slot)
 	if meta := slot[metaWord]; isHot(meta) && p.extras.lenders[lenderIndex(meta)].Uncovered(&s) {
 		t.recallLeases(p, slot, now)
 	}

@@ -55,4 +55,6 @@ const (
 	AskBans transport.Method = 141
 	// ReportAllowances reports the tokens that the sender has admitted from allowances, and renews them.
 	ReportAllowances transport.Method = 92
+	// ReportStanding is the same for a standing allowance. It is sent from cluster version 6 on.
+	ReportStanding transport.Method = 150
 )

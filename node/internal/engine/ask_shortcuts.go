@@ -26,7 +26,7 @@ func (k *key) mayUseAllowance() bool {
 }
 
 func (k *key) allowanceTerms() allowance.Terms {
-	return allowance.Terms{Group: k.Plan.Group, Floors: k.Plan.Floors}
+	return allowance.Terms{Group: k.Plan.Group, Floors: k.Plan.Floors, MayStand: k.Plan.MayStand, Name: k.Plan.NameHash}
 }
 
 // mayRepeatDenial reports whether an earlier denial can answer the operation. A request with an ID may
@@ -49,7 +49,7 @@ func (s *Shortcuts) ask(k *key, owner *peers.Peer, now bucket.Instant, d *policy
 	if owner == nil || !k.mayUseAllowance() {
 		return
 	}
-	a, limit, held := s.Allowances.Take(owner.Member.ID, k.ID, k.allowanceTerms(), k.Cost, now)
+	a, limit, held := s.Allowances.Take(owner.Member.ID, k.Partition, k.ID, k.allowanceTerms(), k.Cost, now)
 	if !a.Allowed {
 		return
 	}

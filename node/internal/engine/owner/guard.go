@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/booking"
 	"github.com/drossel-dev/drossel/bucket/table"
 	"github.com/drossel-dev/drossel/node/internal/engine/local/allowance"
@@ -33,12 +32,6 @@ func kindOf(c *transport.Check) allowance.Kind {
 		return allowance.Look
 	}
 	return allowance.Take
-}
-
-// enterForLease reports whether a key has no allowances, and otherwise recalls them. After true, the
-// caller must call Allowances.Leave.
-func (o *Owner) enterForLease(part int, id bucket.ID, now bucket.Instant) bool {
-	return o.Allowances.Enter(&allowance.Op{Kind: allowance.Lease, Partition: part, ID: id}, nil, now) == nil
 }
 
 // AwaitRecall waits until the channel from TryApply is closed, but for at most half of the time that an

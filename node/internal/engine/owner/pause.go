@@ -22,7 +22,7 @@ func (o *Owner) Pause(id bucket.ID, d time.Duration) (time.Duration, error) {
 	left, err := o.Pauses.Extend(part, id, now, d)
 	if err == nil && d > 0 {
 		o.Table.SuspendLeases(part, id, now)
-		o.Allowances.Recall(id)
+		o.Allowances.Recall(id, nil)
 		o.Queues.Freed(id) // so that it refuses those who cannot wait that long
 	}
 	return left, err

@@ -14,7 +14,7 @@ func (o *Owner) Reset(part int, id bucket.ID, r table.Reset, now bucket.Instant)
 	if !o.cl.MayDecide(part, now) {
 		return false, table.ErrClosed
 	}
-	if !o.Allowances.Recall(id) {
+	if !o.Allowances.Recall(id, nil) {
 		return false, table.ErrOutstanding
 	}
 	defer o.Queues.Freed(id)

@@ -84,7 +84,7 @@ func (r *Reader) readOwned(id bucket.ID, g *table.Group, recall bool) ([]bucket.
 	if !r.cl.MayDecide(part, now) || r.owner.Withholds(part, g) {
 		return nil, table.ErrClosed
 	}
-	if !r.owner.Allowances.Recall(id) {
+	if !r.owner.Allowances.Recall(id, g) {
 		return nil, table.ErrOutstanding
 	}
 	if recall {

@@ -59,6 +59,7 @@ func (p *Plan) keep(form inlineForm) {
 	p.keptAs = &form
 	if p.Leased {
 		p.Floors = allowance.Floors(p.Limits)
+		p.MayStand = allowance.MayStand(p.Group, p.Floors)
 	}
 	runtime.AddCleanup(p, (*table.Group).Release, p.Group) // checks in flight may use it after its eviction
 }

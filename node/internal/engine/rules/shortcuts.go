@@ -23,3 +23,17 @@ func (p *Plan) setShortcuts() {
 	}
 	p.Floors = allowance.Floors(p.Limits)
 }
+
+// setStanding gives the plans of a rule standing allowances, if those of all its tiers can have them.
+func (r *Rule) setStanding() {
+	var all []*Plan
+	for _, plans := range r.plans {
+		if plans.Enforced != nil {
+			all = append(all, plans.Enforced.forms()...)
+		}
+	}
+	mayStand := !slices.ContainsFunc(all, func(p *Plan) bool { return !allowance.MayStand(p.Group, p.Floors) })
+	for _, p := range all {
+		p.MayStand = mayStand
+	}
+}

@@ -85,7 +85,11 @@ func (t *traffic) isBusy(now bucket.Instant) bool { return now < t.busyUntil }
 type Held struct {
 	account *account
 	entry   *entry
-	cost    uint8
+	// These replace account and entry for a standing allowance.
+	standing *standingAccount
+	id       bucket.ID
+
+	cost uint8
 	// Until is when they can no longer be spent.
 	Until bucket.Instant
 }
@@ -118,7 +122,8 @@ func (a *account) take(id bucket.ID, t Terms, cost int64, now bucket.Instant) (d
 		a.admitted++
 		e.left -= uint8(cost)
 		e.held += uint8(cost)
-		return e.estimate(cost, now), int(e.which), Held{a, e, uint8(cost), e.spendUntil + bucket.Instant(term/2)}
+		h = Held{account: a, entry: e, cost: uint8(cost), Until: e.spendUntil + bucket.Instant(term/2)}
+		return e.estimate(cost, now), int(e.which), h
 	}
 	return d, 0, h
 }
@@ -138,6 +143,10 @@ func (e *entry) estimate(cost int64, now bucket.Instant) bucket.Decision {
 
 // End spends the tokens if commit is set, and otherwise releases them. Call it once.
 func (h Held) End(commit bool) {
+	if h.standing != nil {
+		h.standing.end(h.id, h.cost, commit)
+		return
+	}
 	a, e := h.account, h.entry
 	a.mu.Lock()
 	defer a.mu.Unlock()

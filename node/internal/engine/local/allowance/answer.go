@@ -53,6 +53,9 @@ func (l *ledger) answerItem(s *session, x item, t Terms, nodes int, now bucket.I
 	if x.spent > 0 && (!decides || l.table.DebitAdmitted(part, x.id, t.Group, p.dateOf(x, now), int64(x.spent)) != nil) {
 		return verdict{outcome: notCharged}
 	}
+	if x.spent > 0 {
+		l.listIfUsed(ps, part, x.id, t.Group, now)
+	}
 	if x.intent == wantLease {
 		l.exclude(ps, x.id)
 	}
@@ -75,7 +78,7 @@ func (l *ledger) answerItem(s *session, x item, t Terms, nodes int, now bucket.I
 	l.observe(x.id, p, v, room, int64(x.spent), s, now)
 	if x.intent == wantMore && !p.recalling {
 		_, size := t.sizes(nodes)
-		more := uint8(max(min(size-int64(x.kept), p.budget-p.out), 0))
+		more := uint8(max(min(size-int64(x.kept), p.budget-p.out, room-p.out-l.spendable(ps, x.id, t.Group)), 0))
 		p.resize(i, p.shares[i].tokens+more)
 		return verdict{outcome: granted, more: more, level: v}
 	}

@@ -23,6 +23,7 @@ type Grantor struct {
 	limits      *table.Limits
 	active      atomic.Bool
 	hasOutdated atomic.Bool
+	reported    clock.Wake // a report on a standing allowance has arrived
 }
 
 // NewGrantor returns a Grantor for the keys in owned, and registers its call and its goroutine. notify
@@ -35,14 +36,25 @@ func NewGrantor(
 		parts: make([]partition, cl.Partitions), sessions: make(map[string]*session), wake: make(clock.Wake, 1),
 	}}
 	g.epochs.Store(rand.Uint64() / 2) // so that a holder notices a restart
+	g.standing.init(standingSizes)
+	g.reported = make(clock.Wake, 1)
 	reportCall.Handle(&cl.Mux, g.serve)
+	standingCall.Handle(&cl.Mux, g.serveStanding)
 	cl.GoWithPeers(g.run)
+	cl.GoWithPeers(g.runStanding)
 	return g
 }
 
-// Withhold grants no allowances for the keys of which f is true. Call it before the node starts.
-func (g *Grantor) Withhold(f func(part int, id bucket.ID, g *table.Group, now bucket.Instant) bool) {
-	g.withholds = f
+// Pauses is the part of pauses.Store that a Grantor uses.
+type Pauses interface {
+	Holds(part int, id bucket.ID, g *table.Group, now bucket.Instant) bool
+	IsActive(now bucket.Instant) bool
+}
+
+// Withhold grants no allowances for paused keys. Call it before the node starts.
+func (g *Grantor) Withhold(p Pauses) {
+	g.withholds = p.Holds
+	g.hasPauses = p.IsActive
 }
 
 // IsActive reports whether any node has ever sent a report. Until then, operations need not call Enter.
@@ -59,29 +71,55 @@ func (g *Grantor) serve(from transport.Hello, body []byte) ([]byte, error) {
 	return g.answer(g.sessionOf(cluster.ProcessName(from.ID, from.Boot), from.ID), &q, nodesOf(g.cl)), nil
 }
 
-// Recall recalls the allowances of a key. It reports whether the bucket has all usage so far, apart from
-// that of failed holders. If not, call it again soon.
-func (g *Grantor) Recall(id bucket.ID) bool { return g.recallKey(id) == nil }
+func (g *Grantor) serveStanding(from transport.Hello, body []byte) ([]byte, error) {
+	q, err := decodeStandingReport(body, g.limits)
+	defer release(q.terms)
+	if err != nil {
+		return nil, err
+	}
+	g.active.Store(true)
+	g.table.KeepRefilled(standingTerm)
+	s := g.standing.sessionOf(cluster.ProcessName(from.ID, from.Boot), from.ID, g.Elapsed())
+	defer g.reported.Send()
+	return g.answerStanding(s, &q, nodesOf(g.cl)), nil
+}
 
-// RecallAndWait recalls the allowances of some keys, and waits until no holder can spend them.
+func (g *Grantor) runStanding(ctx context.Context) {
+	clock.PollWhile(ctx, time.Second, g.reported, g.reviewStanding)
+}
+
+// Recall recalls the allowances of a key, whose limits are nil if they are unknown. It reports whether the
+// bucket has all usage so far, apart from that of failed holders. If not, call it again soon.
+func (g *Grantor) Recall(id bucket.ID, limits *table.Group) bool {
+	own, standing := g.recallKey(id, limits, true)
+	return own == nil && standing == nil
+}
+
+// RecallAndWait recalls the allowances of keys whose entries have changed, and waits until no holder can
+// spend them.
 func (g *Grantor) RecallAndWait(ids []bucket.ID) {
 	var pending []<-chan struct{}
 	for _, id := range ids {
-		pending = append(pending, g.recallKey(id))
+		entry, _, _ := g.table.EntryOf(g.PartitionOf(id), id)
+		own, standing := g.recallKey(id, nil, hasOverride(entry))
+		pending = append(pending, own, standing)
 	}
 	g.await(g.cl.Life(), pending)
 }
 
-func (g *Grantor) recallKey(id bucket.ID) <-chan struct{} {
-	ps := &g.parts[g.PartitionOf(id)]
+func (g *Grantor) recallKey(id bucket.ID, limits *table.Group, withStanding bool) (own, standing <-chan struct{}) {
+	part := g.PartitionOf(id)
+	ps := &g.parts[part]
 	ps.Lock()
 	defer ps.Unlock()
-	p := ps.promises[id]
-	if p == nil {
-		return nil
+	if withStanding {
+		standing = g.recallStanding(ps, part, id, limits)
 	}
-	g.exclude(ps, id)
-	return g.recallAndWatch(id, p)
+	if p := ps.promises[id]; p != nil {
+		g.exclude(ps, id)
+		own = g.recallAndWatch(id, p)
+	}
+	return own, standing
 }
 
 // Suspend recalls the allowances of a partition, and waits for them. It grants none until resume is called.
@@ -90,7 +128,7 @@ func (g *Grantor) Suspend(ctx context.Context, part int) (resume func()) {
 	ps.Lock()
 	ps.suspended++
 	ps.Unlock()
-	g.await(ctx, g.recallPartition(ps))
+	g.await(ctx, g.recallPartition(part))
 	return func() {
 		ps.Lock()
 		defer ps.Unlock()
@@ -112,15 +150,24 @@ func (g *Grantor) Invalidate(part int) {
 func (g *Grantor) Drain(ctx context.Context) {
 	g.draining.Store(true)
 	var pending []<-chan struct{}
+	for part := range g.parts { // first, so that one round of confirmations covers all
+		ps := &g.parts[part]
+		ps.Lock()
+		g.closePartition(ps, part)
+		ps.Unlock()
+	}
 	for part := range g.parts {
-		pending = append(pending, g.recallPartition(&g.parts[part])...)
+		pending = append(pending, g.recallPartition(part)...)
 	}
 	g.await(ctx, pending)
 }
 
-func (g *Grantor) recallPartition(ps *partition) (pending []<-chan struct{}) {
+func (g *Grantor) recallPartition(part int) (pending []<-chan struct{}) {
+	ps := &g.parts[part]
 	ps.Lock()
 	defer ps.Unlock()
+	_, closed := g.hurry(g.closePartition(ps, part))
+	pending = append(pending, closed)
 	for id, p := range ps.promises {
 		pending = append(pending, g.recallAndWatch(id, p))
 	}
@@ -173,8 +220,8 @@ func (g *Grantor) recallOutdated() {
 		return
 	}
 	for part := range g.parts {
-		if ps := &g.parts[part]; ps.outdated.Swap(false) {
-			g.recallPartition(ps)
+		if g.parts[part].outdated.Swap(false) {
+			g.recallPartition(part)
 		}
 	}
 }

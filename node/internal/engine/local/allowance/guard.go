@@ -23,6 +23,7 @@ type Op struct {
 	Kind      Kind
 	Partition int
 	ID        bucket.ID
+	Name      uint32  // as in Terms, or 0 if it is unknown
 	Cost      int64   // the highest of Each
 	Each      []int64 // the cost of each limit, or nil
 	MayWait   bool
@@ -42,18 +43,21 @@ type Objection struct {
 func (l *ledger) Enter(op *Op, g *table.Group, now bucket.Instant) *Objection {
 	ps := &l.parts[op.Partition]
 	ps.Lock()
-	objection := l.examine(ps, op, g, now)
+	objection := l.examineStanding(ps, op, g, now)
+	if objection == nil {
+		objection = l.examine(ps, op, g, now)
+	}
 	if objection != nil {
 		ps.Unlock()
 	}
 	return objection
 }
 
-// EnterIfUnpromised is Enter for a take, but only reports false if the key has any allowance.
+// EnterIfUnpromised is Enter for a take, but only reports false if the key has or may have any allowance.
 func (l *ledger) EnterIfUnpromised(part int, id bucket.ID, g *table.Group) bool {
 	ps := &l.parts[part]
 	ps.Lock()
-	if ps.promises[id] != nil {
+	if ps.promises[id] != nil || l.spendable(ps, id, g) > 0 {
 		ps.Unlock()
 		return false
 	}

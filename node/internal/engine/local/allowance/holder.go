@@ -33,11 +33,13 @@ type Holder struct {
 	reports  atomic.Uint64
 	draining atomic.Bool
 	opened   clock.Wake
+	variety  variety
 
-	mu        sync.Mutex                          // guards unstarted, admitted, and changes of accounts
-	accounts  atomic.Pointer[map[string]*account] // by owner; the map is never modified
-	unstarted []*account
-	admitted  uint64 // by accounts that are closed
+	mu        sync.Mutex                                  // guards unstarted, admitted, and changes of accounts
+	accounts  atomic.Pointer[map[string]*account]         // by owner; the map is never modified
+	standing  atomic.Pointer[map[string]*standingAccount] // likewise
+	unstarted []func(context.Context)                     // the reporters of new accounts
+	admitted  uint64                                      // by accounts that are closed
 }
 
 // A BillFunc has usage charged by whichever node owns its key.
@@ -47,17 +49,21 @@ type BillFunc func(partition int, id bucket.ID, g *table.Group, tokens int64, ea
 func NewHolder(cl *cluster.Cluster, tableBytes int64, bill BillFunc) *Holder {
 	h := &Holder{cl: cl, bill: bill, maxKeys: maxKeys(tableBytes), opened: make(clock.Wake, 1)}
 	h.accounts.Store(&map[string]*account{})
+	h.standing.Store(&map[string]*standingAccount{})
 	cl.GoWithPeers(h.run)
 	return h
 }
 
 func (h *Holder) all() map[string]*account { return *h.accounts.Load() }
 
-// Take takes cost from a key's allowance. If d is allowed, the caller must call held.End. Otherwise it
-// must ask the owner. which is the index of the limit that d describes.
+// Take takes cost from the standing allowance, or else from the key's own. If d is allowed, the caller must
+// call held.End. Otherwise it must ask the owner. which is the index of the limit that d describes.
 func (h *Holder) Take(
-	owner string, id bucket.ID, t Terms, cost int64, now bucket.Instant,
+	owner string, part int, id bucket.ID, t Terms, cost int64, now bucket.Instant,
 ) (d bucket.Decision, which int, held Held) {
+	if d, which, held = h.takeStanding(owner, part, id, t, cost, now); d.Allowed {
+		return d, which, held
+	}
 	if a := h.all()[owner]; a != nil {
 		return a.take(id, t, cost, now)
 	}
@@ -89,6 +95,11 @@ func (h *Holder) Admitted() uint64 {
 		sum += a.admitted
 		a.mu.Unlock()
 	}
+	for _, a := range h.allStanding() {
+		a.mu.Lock()
+		sum += a.admitted
+		a.mu.Unlock()
+	}
 	return sum
 }
 
@@ -98,8 +109,12 @@ func nodesOf(cl *cluster.Cluster) int {
 	return max(len(v.Members), v.Fleet)
 }
 
-// Recall returns the allowance of a key, because its owner has asked for it.
+// Recall returns the allowance of a key, because its owner has asked for it. The zero ID asks for a report
+// on the standing allowance.
 func (h *Holder) Recall(owner string, id bucket.ID) {
+	if a := h.allStanding()[owner]; a != nil && id == (bucket.ID{}) {
+		a.urgent.Send()
+	}
 	if a := h.all()[owner]; a != nil {
 		a.recall(id)
 	}
@@ -111,7 +126,7 @@ func (h *Holder) Drain(ctx context.Context) {
 		for _, a := range h.all() {
 			a.giveUpIf(func(*entry) bool { return true })
 		}
-		cluster.AwaitEmpty(ctx, func() int { return int(h.keys.Load()) })
+		cluster.AwaitEmpty(ctx, func() int { return int(h.keys.Load()) + h.unsettledStanding() })
 	}
 }
 
@@ -129,9 +144,14 @@ func (h *Holder) open(owner string) *account {
 	accounts := maps.Clone(h.all())
 	accounts[owner] = a
 	h.accounts.Store(&accounts)
-	h.unstarted = append(h.unstarted, a)
-	h.opened.Send()
+	h.start(func(ctx context.Context) { h.maintain(ctx, a) })
 	return a
+}
+
+// start has the reporter of a new account run. h.mu must be held.
+func (h *Holder) start(reporter func(context.Context)) {
+	h.unstarted = append(h.unstarted, reporter)
+	h.opened.Send()
 }
 
 func (h *Holder) close(a *account) {
@@ -159,8 +179,8 @@ func (h *Holder) run(ctx context.Context) {
 		case <-h.opened:
 		}
 		h.mu.Lock()
-		for _, a := range h.unstarted {
-			reporters.Go(func() { h.maintain(ctx, a) })
+		for _, reporter := range h.unstarted {
+			reporters.Go(func() { reporter(ctx) })
 		}
 		h.unstarted = nil
 		h.mu.Unlock()
@@ -228,7 +248,11 @@ func (h *Holder) report(ctx context.Context, a *account) (items int) {
 	x.hasAges = h.cl.Finalized(cluster.Version4)
 	body := x.encode()
 	for ctx.Err() == nil {
-		r, err := h.send(ctx, a.owner, body, len(x.items))
+		answer, err := h.send(ctx, reportCall, a.owner, body)
+		var r reply
+		if err == nil {
+			r, err = decodeReply(answer, len(x.items))
+		}
 		if err == nil {
 			a.complete(x, &r, h.cl.Now())
 			break
@@ -243,7 +267,7 @@ func (h *Holder) report(ctx context.Context, a *account) (items int) {
 }
 
 // send makes one attempt. It stops waiting after a term if the receiver has been replaced.
-func (h *Holder) send(ctx context.Context, owner string, body []byte, items int) (reply, error) {
+func (h *Holder) send(ctx context.Context, call cluster.Call[[]byte, []byte], owner string, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	watchdog := time.AfterFunc(term, func() {
@@ -252,11 +276,7 @@ func (h *Holder) send(ctx context.Context, owner string, body []byte, items int)
 		}
 	})
 	defer watchdog.Stop()
-	answer, err := reportCall.Ask(ctx, h.cl.Peers, owner, body)
-	if err != nil {
-		return reply{}, err
-	}
-	return decodeReply(answer, items)
+	return call.Ask(ctx, h.cl.Peers, owner, body)
 }
 
 func (h *Holder) isOwner(node string) bool {

@@ -13,7 +13,8 @@ import (
 
 // A ledger has the promises of an owner. It is safe for concurrent use.
 //
-// Lock order: session.serving, a partition of the ledger, and then a partition of the table or mu.
+// Lock order: session.serving, a partition of the ledger, and then a partition of the table, mu or the
+// lock of standing.
 type ledger struct {
 	env
 	table     *table.Table
@@ -22,7 +23,10 @@ type ledger struct {
 	notify func(node string, id bucket.ID)
 	// withholds, if not nil, reports whether a key must get no allowance.
 	withholds func(part int, id bucket.ID, g *table.Group, now bucket.Instant) bool
+	// hasPauses, if not nil, reports whether any key may be paused.
+	hasPauses func(now bucket.Instant) bool
 
+	standing registry
 	parts    []partition
 	shares   atomic.Int64
 	epochs   atomic.Uint64
@@ -49,6 +53,7 @@ type env interface {
 // operation that can lower a level.
 type partition struct {
 	sync.Mutex
+	standingPartition
 	promises  map[bucket.ID]*promise
 	hints     *[16]hint
 	suspended int         // while positive, nothing is granted

@@ -94,12 +94,7 @@ func (q *report) encode() []byte {
 	b = binary.AppendUvarint(b, q.epoch)
 	b = binary.AppendUvarint(b, uint64(len(q.terms)))
 	for _, t := range q.terms {
-		b = binary.AppendUvarint(b, t.Group.Version())
-		b = binary.AppendUvarint(b, t.Group.Entry())
-		b = binary.AppendUvarint(b, uint64(len(t.Floors)))
-		for i, l := range t.Group.Limits() {
-			b = binary.AppendUvarint(l.Append(b), uint64(t.Floors[i]))
-		}
+		b = appendTerms(b, t)
 	}
 	b = binary.AppendUvarint(b, uint64(len(q.items)))
 	for _, x := range q.items {
@@ -141,10 +136,20 @@ func decodeReport(b []byte, limits *table.Limits) (q report, err error) {
 	return q, r.End()
 }
 
-func (q *report) release() {
-	for _, t := range q.terms {
+func (q *report) release() { release(q.terms) }
+
+func release(terms []Terms) {
+	for _, t := range terms {
 		t.Group.Release()
 	}
+}
+
+func appendTerms(b []byte, t Terms) []byte {
+	b = appendUvarints(b, t.Group.Version(), t.Group.Entry(), uint64(len(t.Floors)))
+	for i, l := range t.Group.Limits() {
+		b = binary.AppendUvarint(l.Append(b), uint64(t.Floors[i]))
+	}
+	return b
 }
 
 func readTerms(r *wire.Reader, interner *table.Limits) (t Terms, err error) {

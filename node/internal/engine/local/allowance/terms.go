@@ -51,6 +51,10 @@ type Terms struct {
 	Group *table.Group
 	// Floors has, for each limit, the level below which the owner has to see every request.
 	Floors []int64
+	// MayStand is set if the limits get standing allowances too. Name identifies the name of a rate in
+	// code, and is 0 for a policy.
+	MayStand bool
+	Name     uint32
 }
 
 // Floors returns Terms.Floors for some limits, or nil if they get no allowances.

@@ -55,12 +55,13 @@ func quota(n int64) bucket.Limit {
 // newWorld returns a world whose holders are busy, and have exchanged their first report.
 func newWorld(holders int, floors []int64, limits ...bucket.Limit) *world {
 	w := &world{now: time.Second, limits: table.NewLimits(8)}
-	w.terms = Terms{must(w.limits.Intern(limits)), floors}
+	w.terms = Terms{Group: must(w.limits.Intern(limits)), Floors: floors}
 	w.owner = &ledger{
 		env: w, table: must(table.New(1, 1<<20, w.limits, table.Lending{})), maxShares: 100,
 		parts: make([]partition, 1), sessions: make(map[string]*session),
 		notify: func(node string, _ bucket.ID) { w.holders[node[0]-'0'].notified = true },
 	}
+	w.owner.standing.init(standingSizes)
 	for i := range holders {
 		name := fmt.Sprint(i)
 		h := &holder{session: w.owner.sessionOf(name, name)}

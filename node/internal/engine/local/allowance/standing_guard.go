@@ -1,0 +1,228 @@
+package allowance
+
+import (
+	"math"
+	"strings"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/table"
+)
+
+// standingPartition is the state of one partition for standing allowances. The partition's lock guards it, and
+// the methods in this file need that lock unless they take it.
+type standingPartition struct {
+	isOpen   bool
+	closedAt uint64        // the change that has last closed it, or 0
+	opensAt  time.Duration // it is not opened before
+	listed   map[bucket.ID]listing
+}
+
+type listing struct {
+	change uint64 // no holder that has confirmed it admits the key
+	until  time.Duration
+}
+
+// A coverage describes the guarded scopes to which a bucket may belong.
+type coverage struct {
+	any      bool
+	isOpen   bool        // one of them is
+	certain  *scopeState // an open one to which it certainly belongs, or nil
+	closedAt uint64      // the last change that has closed one
+}
+
+// coverageOf returns the coverage of the buckets with some limits. g is nil if those are unknown.
+func (r *registry) coverageOf(g *table.Group, name uint32) (c coverage) {
+	for _, s := range *r.guarded.Load() {
+		mayCover, covers := g == nil, false
+		if g != nil {
+			limits := g.Limits()
+			for i := range limits {
+				own := scopeOf(&limits[i], name)
+				mayCover = mayCover || s.mayCover(own)
+				covers = covers || s.scope == own
+			}
+		}
+		if !mayCover {
+			continue
+		}
+		closedAt := s.closedAt.Load()
+		c.any = true
+		c.isOpen = c.isOpen || closedAt == 0
+		c.closedAt = max(c.closedAt, closedAt)
+		if covers && closedAt == 0 {
+			c.certain = s
+		}
+	}
+	return c
+}
+
+// unknownUsage is above every threshold, and leaves room for a cost.
+const unknownUsage = math.MaxInt64 / 2
+
+// usage returns the most tokens that a limit of a key is missing. Any usage counts as unknownUsage if the key's
+// limits are too small for standing allowances, and so does an override.
+func (l *ledger) usage(part int, id bucket.ID, now bucket.Instant) (used int64) {
+	g, _ := l.table.StoredLimits(part, id, now) // a closed partition decides nothing
+	if g == nil {
+		return 0
+	}
+	defer g.Release()
+	limits := g.Limits()
+	for i := range limits {
+		var costs [table.MaxStates]int64
+		costs[i] = 1 // only this limit has a cost, so it is the one that answers
+		each := costs[:len(limits)]
+		if len(limits) == 1 {
+			each = nil
+		}
+		d, _, err := l.table.Peek(part, id, g, now, int64(min(len(each), 1)), each...)
+		if err != nil {
+			return unknownUsage
+		}
+		used = max(used, limits[i].Burst-d.Remaining)
+	}
+	if used > 0 && !l.standing.suits(g) {
+		return unknownUsage
+	}
+	return used
+}
+
+// examineStanding is examine for standing allowances.
+func (l *ledger) examineStanding(ps *partition, op *Op, g *table.Group, now bucket.Instant) *Objection {
+	r := &l.standing
+	c := r.coverageOf(g, op.Name)
+	if !c.any {
+		return nil
+	}
+	entry, isListed := ps.listed[op.ID]
+	if (isListed && entry.change <= r.confirmed.Load()) || (!ps.isOpen && ps.closedAt <= r.confirmed.Load()) {
+		return nil
+	}
+	var promised int64
+	if p := ps.promises[op.ID]; p != nil {
+		promised = p.out
+	}
+	suits := r.suits(g)
+	hasKnownCost := op.Kind != Refund && (op.Kind != Lease || op.Cost > 0)
+	if hasKnownCost && (suits || op.Kind == Charge) {
+		used := l.usage(op.Partition, op.ID, now) + op.Cost
+		if used <= r.soft {
+			return nil
+		}
+		if used <= r.hard && op.Kind != Charge && used+promised+r.pool <= smallestBurst(g) {
+			l.restrict(ps, op.Partition, op.ID, c)
+			return nil
+		}
+	}
+	// Other limits are likely to apply to further keys, and each would need a round of confirmations.
+	isMisfit := !suits && g.Entry() == 0 && op.Kind != Charge
+	if !isListed && c.certain != nil && (isMisfit || r.isWasteful()) {
+		r.closeScope(c.certain, l.Elapsed())
+		c = r.coverageOf(g, op.Name)
+	}
+	tokens, done := l.hurry(l.restrict(ps, op.Partition, op.ID, c))
+	switch {
+	case tokens == 0, op.Kind == Charge:
+		return nil
+	case op.Kind == Lease:
+		return new(Objection)
+	case op.MayWait && done != nil:
+		return &Objection{Returned: done}
+	}
+	l.Timeouts.Add(1)
+	if op.Kind == Refund {
+		return nil
+	}
+	return l.assumeSpent(op, g, tokens+promised, now)
+}
+
+func smallestBurst(g *table.Group) (burst int64) {
+	burst = math.MaxInt64
+	limits := g.Limits()
+	for i := range limits {
+		burst = min(burst, limits[i].Burst)
+	}
+	return burst
+}
+
+// restrict makes holders stop admitting a key, and returns the change that they have to confirm.
+func (l *ledger) restrict(ps *partition, part int, id bucket.ID, c coverage) uint64 {
+	_, isListed := ps.listed[id]
+	switch {
+	case isListed || (ps.isOpen && c.isOpen):
+		return l.list(ps, part, id)
+	case !ps.isOpen:
+		return ps.closedAt
+	}
+	return c.closedAt
+}
+
+// list lists a key for a while, or closes its partition if that has too many. It returns the change to confirm.
+func (l *ledger) list(ps *partition, part int, id bucket.ID) uint64 {
+	entry, isListed := ps.listed[id]
+	if !isListed {
+		if len(ps.listed) >= l.maxListed() {
+			ps.opensAt = l.Elapsed() + closedFor
+			return l.closePartition(ps, part)
+		}
+		if ps.listed == nil {
+			ps.listed = make(map[bucket.ID]listing)
+		}
+		entry.change = l.standing.publish(subject{kind: keySubject, key: id}, true)
+		if !ps.isOpen { // no holder can learn that it has opened without learning this
+			entry.change = ps.closedAt
+		}
+	}
+	entry.until = l.Elapsed() + listedFor
+	ps.listed[id] = entry
+	return entry.change
+}
+
+// closePartition stops all spending in a partition, and returns the change to confirm.
+func (l *ledger) closePartition(ps *partition, part int) uint64 {
+	if ps.isOpen {
+		ps.isOpen = false
+		ps.closedAt = l.standing.publish(subject{kind: partitionSubject, partition: part}, false)
+	}
+	return ps.closedAt
+}
+
+// hurry is registry.hurry. The notice is a recall of the zero ID.
+func (l *ledger) hurry(change uint64) (tokens int64, done <-chan struct{}) {
+	return l.standing.hurry(change, l.Elapsed(), func(node string) { l.notify(node, bucket.ID{}) })
+}
+
+// recallStanding makes holders report and stop admitting a key with the limits of g, which may be nil. The
+// result is as for hurry.
+func (l *ledger) recallStanding(ps *partition, part int, id bucket.ID, g *table.Group) (done <-chan struct{}) {
+	if c := l.standing.coverageOf(g, 0); c.any {
+		_, done = l.hurry(l.restrict(ps, part, id, c))
+	}
+	return done
+}
+
+// spendable returns how many tokens of a key standing allowances may still admit before its listing applies.
+func (l *ledger) spendable(ps *partition, id bucket.ID, g *table.Group) int64 {
+	r := &l.standing
+	entry, isListed := ps.listed[id]
+	switch {
+	case isListed && entry.change <= r.confirmed.Load(), !ps.isOpen && ps.closedAt <= r.confirmed.Load():
+		return 0
+	case !r.coverageOf(g, 0).any:
+		return 0
+	}
+	return r.pool
+}
+
+// listIfUsed lists a key that a report has charged, unless it is nearly full.
+func (l *ledger) listIfUsed(ps *partition, part int, id bucket.ID, g *table.Group, now bucket.Instant) {
+	if c := l.standing.coverageOf(g, 0); c.any && l.usage(part, id, now) > l.standing.soft {
+		l.restrict(ps, part, id, c)
+	}
+}
+
+// hasOverride reports whether an entry replaces the limits of a key. Other entries have IDs of their own.
+func hasOverride(e table.Entry) bool {
+	return e.Text != "" && !strings.HasPrefix(e.Text, table.NameMark)
+}

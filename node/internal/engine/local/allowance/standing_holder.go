@@ -1,0 +1,118 @@
+package allowance
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/bucket/table"
+	"github.com/drossel-dev/drossel/node/internal/base/clock"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
+)
+
+func (h *Holder) allStanding() map[string]*standingAccount { return *h.standing.Load() }
+
+// takeStanding is Take for the standing allowance.
+func (h *Holder) takeStanding(
+	owner string, part int, id bucket.ID, t Terms, cost int64, now bucket.Instant,
+) (d bucket.Decision, which int, held Held) {
+	if !t.MayStand || !h.variety.note(id, now) || h.draining.Load() {
+		return d, 0, held
+	}
+	a := h.allStanding()[owner]
+	if a == nil {
+		if !h.cl.Finalized(cluster.Version6) {
+			return d, 0, held
+		}
+		a = h.openStanding(owner, now)
+	}
+	return a.take(part, id, t, cost, now)
+}
+
+func (h *Holder) openStanding(owner string, now bucket.Instant) *standingAccount {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if a := h.allStanding()[owner]; a != nil {
+		return a
+	}
+	a := newStandingAccount(h.cl.Partitions)
+	a.owner = owner
+	a.now = h.cl.Now
+	a.partitionOf = h.cl.PartitionOf
+	a.bill = func(id bucket.ID, g *table.Group, tokens int64) { h.bill(h.cl.PartitionOf(id), id, g, tokens, nil) }
+	a.demand = demand{since: now, pausedUntil: now}
+	a.termEnd = now
+	accounts := maps.Clone(h.allStanding())
+	accounts[owner] = a
+	h.standing.Store(&accounts)
+	h.start(func(ctx context.Context) { h.maintainStanding(ctx, a) })
+	return a
+}
+
+func (h *Holder) closeStanding(a *standingAccount) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	accounts := maps.Clone(h.allStanding())
+	delete(accounts, a.owner)
+	h.admitted += a.admitted // final, because it is retired
+	h.standing.Store(&accounts)
+}
+
+// maintainStanding reports on each second, when the process is awake anyway, and when the owner asks. It returns
+// when the account is retired.
+func (h *Holder) maintainStanding(ctx context.Context, a *standingAccount) {
+	ticks := clock.NewTicker(time.Second)
+	defer ticks.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticks.C:
+			ticks.Next()
+		case <-a.urgent:
+		}
+		now := h.cl.Now()
+		if x := a.begin(h.reports.Add(1), now, h.draining.Load()); x != nil {
+			h.reportStanding(ctx, a, x)
+		} else if a.retire(now) {
+			h.closeStanding(a)
+			return
+		}
+	}
+}
+
+// reportStanding sends one report until it is answered, or its receiver is no owner any more.
+func (h *Holder) reportStanding(ctx context.Context, a *standingAccount, x *standingExchange) {
+	// However large the fleet is, an owner without free tokens is asked five times a second.
+	pause := max(standingTerm, time.Duration(nodesOf(h.cl))*time.Second/5)
+	body := x.encode()
+	for ctx.Err() == nil {
+		answer, err := h.send(ctx, standingCall, a.owner, body)
+		var r standingReply
+		if err == nil {
+			r, err = decodeStandingReply(answer, len(x.items), h.cl.Partitions)
+		}
+		if err == nil {
+			a.complete(x, &r, pause)
+			return
+		}
+		if errors.Is(err, cluster.ErrUnknownCall) || !h.isOwner(a.owner) {
+			a.abandon(x, pause)
+			return
+		}
+		clock.Sleep(ctx, retryInterval)
+	}
+}
+
+// unsettledStanding counts the standing allowances that are not yet returned, and has them reported now.
+func (h *Holder) unsettledStanding() (n int) {
+	for _, a := range h.allStanding() {
+		if !a.isSettled() {
+			n++
+			a.urgent.Send()
+		}
+	}
+	return n
+}
