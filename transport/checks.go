@@ -17,7 +17,7 @@ type Check struct {
 	ID     bucket.ID
 	// Limits is the Ref of a LimitsBody sent in this frame or earlier on the stream.
 	Limits uint32
-	// Name, if non-zero, is a hash of the name of an inline limit. It requires frame version 18.
+	// Name, if non-zero, is a hash of the name and the period of an inline limit. It requires frame version 18.
 	Name uint32
 	// Cost is the cost for every limit, or the largest of Costs. It is 0 to bucket.MaxTokens.
 	Cost int64

@@ -229,7 +229,7 @@ func TestSmallerLimitSeesStandingUsage(t *testing.T) {
 			s := newSite(t, nil, visit, codeVisit)
 			key, _ := s.spend(codeVisit)
 			smaller := policy.Request{Policy: codeVisit.Policy, Limit: &bucket.Limit{Count: 8, Per: time.Minute, Burst: 8}}
-			t.Log(i, s.check(s.ready()[i], smaller, key))
+			s.check(s.ready()[i], smaller, key)
 			if got := s.admitted(smaller, key); got != 1 {
 				t.Errorf("a smaller rate in code admits %d more, want 1", got)
 			}

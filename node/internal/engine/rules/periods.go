@@ -22,6 +22,12 @@ func (p *Plan) InlineBucket(id bucket.ID) bucket.ID {
 	return bucketOfClass(id, policy.PeriodClass(p.Limits[0].Limit))
 }
 
+// inlineNameHash returns a non-zero hash that is equal for inline plans that share their buckets.
+func (p *Plan) inlineNameHash() uint32 {
+	id := p.InlineBucket(bucket.ID{Hi: uint64(NameHash(p.Name))})
+	return max(uint32(id.Hi^id.Hi>>32), 1)
+}
+
 // OtherInlineBuckets returns all results of InlineBucket except id itself.
 func OtherInlineBuckets(id bucket.ID) (all []bucket.ID) {
 	for class := range periodClasses {

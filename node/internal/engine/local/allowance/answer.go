@@ -78,7 +78,7 @@ func (l *ledger) answerItem(s *session, x item, t Terms, nodes int, now bucket.I
 	l.observe(x.id, p, v, room, int64(x.spent), s, now)
 	if x.intent == wantMore && !p.recalling {
 		_, size := t.sizes(nodes)
-		more := uint8(max(min(size-int64(x.kept), p.budget-p.out, room-p.out-l.spendable(ps, x.id, t.Group)), 0))
+		more := uint8(max(min(size-int64(x.kept), p.budget-p.out, room-p.out-l.spendable(ps, x.id, t.Group, 0)), 0))
 		p.resize(i, p.shares[i].tokens+more)
 		return verdict{outcome: granted, more: more, level: v}
 	}

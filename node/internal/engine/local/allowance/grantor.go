@@ -113,7 +113,7 @@ func (g *Grantor) recallKey(id bucket.ID, limits *table.Group, withStanding bool
 	ps.Lock()
 	defer ps.Unlock()
 	if withStanding {
-		standing = g.recallStanding(ps, part, id, limits)
+		_, standing = g.confirmKey(ps, part, id, g.standing.coverageOf(limits, 0), false)
 	}
 	if p := ps.promises[id]; p != nil {
 		g.exclude(ps, id)
@@ -166,7 +166,7 @@ func (g *Grantor) recallPartition(part int) (pending []<-chan struct{}) {
 	ps := &g.parts[part]
 	ps.Lock()
 	defer ps.Unlock()
-	_, closed := g.hurry(g.closePartition(ps, part))
+	_, closed := g.hurry(g.closePartition(ps, part), 0)
 	pending = append(pending, closed)
 	for id, p := range ps.promises {
 		pending = append(pending, g.recallAndWatch(id, p))

@@ -54,10 +54,10 @@ func (l *ledger) Enter(op *Op, g *table.Group, now bucket.Instant) *Objection {
 }
 
 // EnterIfUnpromised is Enter for a take, but only reports false if the key has or may have any allowance.
-func (l *ledger) EnterIfUnpromised(part int, id bucket.ID, g *table.Group) bool {
+func (l *ledger) EnterIfUnpromised(part int, id bucket.ID, g *table.Group, name uint32) bool {
 	ps := &l.parts[part]
 	ps.Lock()
-	if ps.promises[id] != nil || l.spendable(ps, id, g) > 0 {
+	if ps.promises[id] != nil || l.spendable(ps, id, g, name) > 0 {
 		ps.Unlock()
 		return false
 	}

@@ -26,7 +26,7 @@ type listing struct {
 // A coverage describes the guarded scopes to which a bucket may belong.
 type coverage struct {
 	any      bool
-	isOpen   bool        // one of them is
+	open     int         // how many of them are open
 	certain  *scopeState // an open one to which it certainly belongs, or nil
 	closedAt uint64      // the last change that has closed one
 }
@@ -48,7 +48,9 @@ func (r *registry) coverageOf(g *table.Group, name uint32) (c coverage) {
 		}
 		closedAt := s.closedAt.Load()
 		c.any = true
-		c.isOpen = c.isOpen || closedAt == 0
+		if closedAt == 0 {
+			c.open++
+		}
 		c.closedAt = max(c.closedAt, closedAt)
 		if covers && closedAt == 0 {
 			c.certain = s
@@ -92,11 +94,7 @@ func (l *ledger) usage(part int, id bucket.ID, now bucket.Instant) (used int64) 
 func (l *ledger) examineStanding(ps *partition, op *Op, g *table.Group, now bucket.Instant) *Objection {
 	r := &l.standing
 	c := r.coverageOf(g, op.Name)
-	if !c.any {
-		return nil
-	}
-	entry, isListed := ps.listed[op.ID]
-	if (isListed && entry.change <= r.confirmed.Load()) || (!ps.isOpen && ps.closedAt <= r.confirmed.Load()) {
+	if !c.any || l.isRestricted(ps, op.ID) {
 		return nil
 	}
 	var promised int64
@@ -117,11 +115,7 @@ func (l *ledger) examineStanding(ps *partition, op *Op, g *table.Group, now buck
 	}
 	// Other limits are likely to apply to further keys, and each would need a round of confirmations.
 	isMisfit := !suits && g.Entry() == 0 && op.Kind != Charge
-	if !isListed && c.certain != nil && (isMisfit || r.isWasteful()) {
-		r.closeScope(c.certain, l.Elapsed())
-		c = r.coverageOf(g, op.Name)
-	}
-	tokens, done := l.hurry(l.restrict(ps, op.Partition, op.ID, c))
+	tokens, done := l.confirmKey(ps, op.Partition, op.ID, c, isMisfit)
 	switch {
 	case tokens == 0, op.Kind == Charge:
 		return nil
@@ -150,7 +144,7 @@ func smallestBurst(g *table.Group) (burst int64) {
 func (l *ledger) restrict(ps *partition, part int, id bucket.ID, c coverage) uint64 {
 	_, isListed := ps.listed[id]
 	switch {
-	case isListed || (ps.isOpen && c.isOpen):
+	case isListed || (ps.isOpen && c.open > 0):
 		return l.list(ps, part, id)
 	case !ps.isOpen:
 		return ps.closedAt
@@ -189,35 +183,44 @@ func (l *ledger) closePartition(ps *partition, part int) uint64 {
 }
 
 // hurry is registry.hurry. The notice is a recall of the zero ID.
-func (l *ledger) hurry(change uint64) (tokens int64, done <-chan struct{}) {
-	return l.standing.hurry(change, l.Elapsed(), func(node string) { l.notify(node, bucket.ID{}) })
+func (l *ledger) hurry(change uint64, cost int64) (tokens int64, done <-chan struct{}) {
+	return l.standing.hurry(change, cost, l.Elapsed(), func(node string) { l.notify(node, bucket.ID{}) })
 }
 
-// recallStanding makes holders report and stop admitting a key with the limits of g, which may be nil. The
-// result is as for hurry.
-func (l *ledger) recallStanding(ps *partition, part int, id bucket.ID, g *table.Group) (done <-chan struct{}) {
-	if c := l.standing.coverageOf(g, 0); c.any {
-		_, done = l.hurry(l.restrict(ps, part, id, c))
+// confirmKey makes holders report and stop admitting a key, or its whole scope if that is cheaper. The results
+// are those of hurry.
+func (l *ledger) confirmKey(
+	ps *partition, part int, id bucket.ID, c coverage, isMisfit bool,
+) (tokens int64, done <-chan struct{}) {
+	switch _, isListed := ps.listed[id]; {
+	case !c.any:
+		return 0, nil
+	case !isListed && c.certain != nil && (isMisfit || l.standing.isWasteful()):
+		closedAt := l.standing.closeScope(c.certain, l.Elapsed())
+		c.closedAt = max(c.closedAt, closedAt)
+		c.open--
 	}
-	return done
+	return l.hurry(l.restrict(ps, part, id, c), confirmationCost)
 }
 
 // spendable returns how many tokens of a key standing allowances may still admit before its listing applies.
-func (l *ledger) spendable(ps *partition, id bucket.ID, g *table.Group) int64 {
-	r := &l.standing
-	entry, isListed := ps.listed[id]
-	switch {
-	case isListed && entry.change <= r.confirmed.Load(), !ps.isOpen && ps.closedAt <= r.confirmed.Load():
-		return 0
-	case !r.coverageOf(g, 0).any:
+func (l *ledger) spendable(ps *partition, id bucket.ID, g *table.Group, name uint32) int64 {
+	if !l.standing.coverageOf(g, name).any || l.isRestricted(ps, id) {
 		return 0
 	}
-	return r.pool
+	return l.standing.pool
+}
+
+// isRestricted reports whether all holders have confirmed that a key is listed, or its partition closed.
+func (l *ledger) isRestricted(ps *partition, id bucket.ID) bool {
+	confirmed := l.standing.confirmed.Load()
+	entry, isListed := ps.listed[id]
+	return (isListed && entry.change <= confirmed) || (!ps.isOpen && ps.closedAt <= confirmed)
 }
 
 // listIfUsed lists a key that a report has charged, unless it is nearly full.
 func (l *ledger) listIfUsed(ps *partition, part int, id bucket.ID, g *table.Group, now bucket.Instant) {
-	if c := l.standing.coverageOf(g, 0); c.any && l.usage(part, id, now) > l.standing.soft {
+	if c := l.standing.coverageOf(g, 0); c.any && l.standing.suits(g) && l.usage(part, id, now) > l.standing.soft {
 		l.restrict(ps, part, id, c)
 	}
 }

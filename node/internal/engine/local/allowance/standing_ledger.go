@@ -41,7 +41,7 @@ func (l *ledger) answerStanding(s *standingSession, q *standingReport, nodes int
 			r.want(t, s.heardAt)
 		}
 	}
-	r.covered += int64(len(q.items))
+	r.savings = min(r.savings+int64(len(q.items)), maxSavings)
 	r.renew(s, q, fair, &a)
 	s.number = q.number
 	s.reply = a.encode()
@@ -111,7 +111,10 @@ func (l *ledger) listUsed(ps *partition, part int, now bucket.Instant) bool {
 	if len(ids) <= bound {
 		guarded := *r.guarded.Load()
 		l.table.Balances(part, now, func(id bucket.ID, limit *bucket.Limit, left int64) {
-			isUsed := limit.Burst-left > r.soft || (left < limit.Burst && !r.suitsLimit(limit))
+			isUsed := limit.Burst-left > r.soft
+			if limit.Tag != 0 && !r.suitsLimit(limit) { // it also binds nodes whose policies are older
+				isUsed = left < limit.Burst
+			}
 			mayCover := func(s *scopeState) bool { return s.mayCover(scopeOf(limit, 0)) }
 			if isUsed && len(ids) <= bound && slices.ContainsFunc(guarded, mayCover) {
 				ids = append(ids, id)

@@ -118,7 +118,7 @@ func (a *standingReply) encode() []byte {
 		case partitionSubject:
 			b = binary.AppendUvarint(b, uint64(c.partition))
 		case scopeSubject:
-			b = append(binary.AppendUvarint(b, c.scope.id), c.scope.class)
+			b = appendUvarints(b, c.scope.tag, uint64(c.scope.name))
 		}
 	}
 	b = binary.AppendUvarint(b, uint64(len(a.notCharged)))
@@ -147,7 +147,7 @@ func decodeStandingReply(b []byte, items, partitions int) (a standingReply, err 
 		case partitionSubject:
 			c.partition = int(r.UpTo(int64(partitions - 1)))
 		case scopeSubject:
-			c.scope = scope{r.Uvarint(), r.Byte()}
+			c.scope = scope{r.Uvarint(), uint32(r.UpTo(math.MaxUint32))}
 		}
 	}
 	for range r.Count(items, 1) {

@@ -26,8 +26,8 @@ type registry struct {
 	waiters  []waiter                    // in the order of their changes
 	asked    uint64                      // holders were asked to confirm the changes up to this one
 
-	// These count the messages that standing allowances have cost and saved since the last review.
-	notices, covered int64
+	// savings counts the forwarded checks that holders have saved, less the cost of confirming single keys.
+	savings int64
 }
 
 // A standingSession is an owner's record of one holder.
@@ -100,8 +100,11 @@ func (r *registry) unconfirmed(change uint64, now time.Duration) (tokens int64, 
 }
 
 // hurry returns the tokens that may still be spent against a change, and asks their holders to confirm it.
-// done is closed when they have. It is nil if none is expected to.
-func (r *registry) hurry(change uint64, now time.Duration, notify func(node string)) (tokens int64, done <-chan struct{}) {
+// done is closed when they have. It is nil if none is expected to. Each holder that is asked lowers the savings
+// by cost.
+func (r *registry) hurry(
+	change uint64, cost int64, now time.Duration, notify func(node string),
+) (tokens int64, done <-chan struct{}) {
 	if change <= r.confirmed.Load() {
 		return 0, nil
 	}
@@ -118,7 +121,7 @@ func (r *registry) hurry(change uint64, now time.Duration, notify func(node stri
 	for _, s := range r.holders {
 		notify(s.node)
 	}
-	r.notices += int64(len(r.holders))
+	r.savings = max(r.savings-cost*int64(len(r.holders)), -1)
 	w := waiter{r.latest, make(chan struct{})}
 	r.waiters = append(r.waiters, w)
 	return tokens, w.done
@@ -201,7 +204,7 @@ func (r *registry) want(t Terms, now time.Duration) {
 		wanted := scopeOf(&limits[i], t.Name)
 		if s := r.scopes[wanted]; s != nil {
 			s.wantedAt = now
-		} else if len(r.scopes) < maxScopes && wanted.id != 0 {
+		} else if len(r.scopes) < maxScopes && wanted != (scope{}) {
 			// Operations that have skipped the guard, because it was not active, get the time to end.
 			r.scopes[wanted] = &scopeState{scope: wanted, wantedAt: now, opensAt: now + superviseInterval}
 		}
@@ -223,14 +226,18 @@ func (r *registry) closeScopeLocked(s *scopeState, now time.Duration) uint64 {
 	return s.closedAt.Load()
 }
 
-// minNotices is how many more messages standing allowances may cost than they save, between two reviews.
-const minNotices = 64
+const (
+	// confirmationCost is the cost of one holder's confirmation, in forwarded checks: a notice and two reports.
+	confirmationCost = 3
+	// A scope opens with savings of at least minSavings. They never exceed maxSavings.
+	minSavings, maxSavings = 128, 4096
+)
 
-// isWasteful reports whether operations have needed more confirmations than the holders have saved checks.
+// isWasteful reports whether confirmations have cost more messages than the holders have saved.
 func (r *registry) isWasteful() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.notices > r.covered+minNotices
+	return r.savings < 0
 }
 
 // review writes off silent holders, and closes unused scopes. It starts to guard those that may open, and
@@ -238,8 +245,6 @@ func (r *registry) isWasteful() bool {
 func (r *registry) review(now time.Duration, mayOpen bool) (opening []*scopeState) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.notices = 0
-	r.covered /= 2 // reports and reviews are not in step
 	for process, s := range r.sessions {
 		silence := now - s.heardAt
 		if silence > writeOffAfter {
@@ -288,6 +293,7 @@ func (r *registry) openScopes(opening []*scopeState) (more bool) {
 	for _, s := range opening {
 		if s.closedAt.Load() == 0 {
 			r.publishLocked(subject{kind: scopeSubject, scope: s.scope}, true)
+			r.savings = max(r.savings, minSavings)
 		}
 	}
 	return len(r.sessions)+len(r.scopes) > 0

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
-	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/table"
 )
 
@@ -69,22 +68,20 @@ func refillsInASecond(l *bucket.Limit, tokens int64) bool {
 // A scope is a set of buckets that may have the same limits: those of one limit of a policy, or of one name and
 // class of periods of a rate in code.
 type scope struct {
-	id    uint64 // the tag of the limit, or the hash of the name
-	class uint8  // 1 + policy.PeriodClass, or 0 for a policy
+	tag  uint64 // of a policy's limit
+	name uint32 // as in Terms
 }
 
-// scopeOf returns the scope of a limit. name is as in Terms.
+// scopeOf returns the scope of a limit. It is the zero scope for a rate in code whose name is unknown.
 func scopeOf(l *bucket.Limit, name uint32) scope {
 	if l.Tag != 0 {
-		return scope{id: l.Tag}
+		return scope{tag: l.Tag}
 	}
-	return scope{uint64(name), uint8(1 + policy.PeriodClass(*l))}
+	return scope{name: name}
 }
 
-// mayCover reports whether a bucket of the scope other may belong to s. The name of other may be unknown.
-func (s scope) mayCover(other scope) bool {
-	return s == other || (other.id == 0 && s.class == other.class)
-}
+// mayCover reports whether a bucket of the scope other may belong to s.
+func (s scope) mayCover(other scope) bool { return s == other || (other == scope{} && s.name != 0) }
 
 // A subject is what a change is about. Only the field of its kind is set.
 type subject struct {

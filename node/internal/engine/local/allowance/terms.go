@@ -51,8 +51,8 @@ type Terms struct {
 	Group *table.Group
 	// Floors has, for each limit, the level below which the owner has to see every request.
 	Floors []int64
-	// MayStand is set if the limits get standing allowances too. Name identifies the name of a rate in
-	// code, and is 0 for a policy.
+	// MayStand is set if the limits get standing allowances too. Name is a hash of the name and the
+	// class of periods of a rate in code, and 0 for a policy.
 	MayStand bool
 	Name     uint32
 }
