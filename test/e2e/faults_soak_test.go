@@ -96,6 +96,7 @@ type soak struct {
 	web      *web
 	reserved soakReservations
 	paid     soakPaidAPI
+	visitors soakVisitors
 
 	mu     sync.Mutex
 	asked  []*daemon // that callers ask now
@@ -130,6 +131,7 @@ func TestSoak(t *testing.T) {
 	x.load()
 	x.reserve()
 	x.paid.load(x)
+	x.visitors.load(x)
 	x.calm(2 * time.Second)
 	for x.elapsed() < *soakFor {
 		x.fault()
@@ -139,6 +141,7 @@ func TestSoak(t *testing.T) {
 	x.calls.Wait()
 	x.calm(3 * time.Second) // what was decided by rule is charged
 	x.paid.account(x)
+	x.visitors.account(x)
 	x.account()
 	x.reserved.account(x)
 	x.report(before, x.vitals())
@@ -152,7 +155,7 @@ func newSoak(t *testing.T, seed uint64) *soak {
 	x.paid.events = t.TempDir()
 	for i := range x.policies {
 		var b strings.Builder
-		b.WriteString("version: 1\nunits: [tokens]\napi_keys: {}\npolicies:\n" + soakReserved + soakPaid)
+		b.WriteString("version: 1\nunits: [tokens]\napi_keys: {}\npolicies:\n" + soakReserved + soakPaid + soakVisits)
 		for _, c := range x.crops {
 			fmt.Fprintf(&b, "  %s: {key: [user], %s}\n", c.name, c.yaml)
 		}

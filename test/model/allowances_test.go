@@ -2,6 +2,7 @@ package model
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 )
@@ -34,6 +35,33 @@ func TestAllowancesKeepAQuotaExact(t *testing.T) {
 			again, exact{reset{User: "ann"}},
 			again, exact{check{Via: via, User: "ann", Tokens: 3000 - 450 + 1}},
 			again, exact{check{Via: via, User: "ann", Tokens: 3000 - 900}}, steady("ann", 6))
+		seq.Leased = true
+		seq.BackToBack = true
+		replay(t, seq)
+	}
+}
+
+// crowd sends one check for each of many new users, until all nodes can have standing allowances.
+type crowd struct{}
+
+func (crowd) run(r *runner) {
+	for i := 0; i < 200 && r.active(); i++ {
+		r.visitors++
+		before := r.leased
+		check{Via: i, User: fmt.Sprint("visitor", r.visitors), Tokens: 1}.run(r)
+		r.atFirstSight += r.leased - before
+		pass{25 * time.Millisecond}.run(r)
+	}
+}
+
+func TestStandingAllowancesKeepARateExact(t *testing.T) {
+	for via := range 3 {
+		few := func(user string) load { return load{user, 6, 0} }
+		seq := on(onCluster, userPolicy(Limit{Name: "a", Rate: "100/min"}), crowd{},
+			few("ann"), exact{report{Via: via, User: "ann"}},
+			few("bob"), exact{reset{User: "bob"}},
+			few("eve"), exact{check{Via: via, User: "eve", Requests: 95}},
+			few("joe"), load{"joe", 110, 0})
 		seq.Leased = true
 		seq.BackToBack = true
 		replay(t, seq)

@@ -26,6 +26,7 @@ const (
 	batches        feature = "batches"
 	leases         feature = "leases"     // the default consistency, and load in a cluster
 	allowances     feature = "allowances" // the same with a load that is too slow for leases
+	standing       feature = "standing"   // so many different users that nodes hold standing allowances
 	thresholds     feature = "thresholds" // see sequence.Notify
 
 	bans   feature = "bans"   // block_for, and changes of it
@@ -100,8 +101,8 @@ var allFeatures = []feature{
 
 // requires lists the features that come with a feature.
 var requires = map[feature][]feature{
-	allowances: {leases},
-	reusedIDs:  {requestIDs}, refundIDs: {refunds}, idFlood: {requestIDs},
+	allowances: {leases}, standing: {leases, buckets},
+	reusedIDs: {requestIDs}, refundIDs: {refunds}, idFlood: {requestIDs},
 	extensions: {reservations}, abandoning: {reservations, passingTime}, slots: {reservations},
 	attempts: {reservations, bans}, linking: {severalKeys}, repricing: {weights}, rebilling: {billing},
 	addLimits: {severalLimits}, removeLimits: {severalLimits}, reorderLimits: {severalLimits},

@@ -95,6 +95,9 @@ func (g *generator) sequence() sequence {
 		Unfinalized: g.on[finalizing], Config: g.config(),
 	}
 	g.history = history{seq.Config, seq.Config}
+	if g.on[standing] {
+		seq.Steps = append(seq.Steps, crowd{})
+	}
 	operations := g.operations()
 	for range pick(g, 15, 30, 50) {
 		s := pick(g, operations...)()
@@ -127,7 +130,9 @@ func (g *generator) operations() (all []func() step) {
 	add(on[reports], 3, func() step { return report(g.call()) })
 	add(on[batches], 2, g.batch)
 	add(on[allowances], 3, func() step { return steady(g.user(), pick(g, 150, 200)) })
-	add(g.hasLeases() && !on[allowances], 1, func() step {
+	add(on[standing], 2, func() step { return crowd{} })
+	add(on[standing], 3, func() step { return load{g.user(), pick(g, 5, 30, 110), 20 * time.Millisecond} })
+	add(g.hasLeases() && !on[allowances] && !on[standing], 1, func() step {
 		return load{g.user(), pick(g, 60, 200), pick(g, time.Millisecond, 3*time.Millisecond)}
 	})
 	add(on[passingTime], 4, g.pass)

@@ -38,6 +38,7 @@ func TestRandomSequences(t *testing.T) {
 		{"cluster", onCluster, nil, 60},
 		{"leases", onCluster, []feature{leases, buckets, largeLimits}, 12},
 		{"allowances", onCluster, []feature{allowances, largeLimits}, 20},
+		{"standing", onCluster, []feature{standing}, 16},
 		{"guests", onCluster, []feature{atGuests}, 30},
 		{"guests with leases", onCluster, []feature{atGuests, leases, buckets, largeLimits}, 6},
 		{"failures", onSingle, []feature{attempts, invalidKeys}, 60},
@@ -59,7 +60,10 @@ func TestRandomSequences(t *testing.T) {
 			if count == 0 {
 				t.Skip("only in a full run")
 			}
-			leased := compareSequences(t, run.target, forced, first, count)
+			leased, atFirstSight := compareSequences(t, run.target, forced, first, count)
+			if run.name == "standing" && count >= run.count/2 && atFirstSight == 0 && !t.Failed() {
+				t.Error("no check was decided by a standing allowance")
+			}
 			if (run.name == "leases" || run.name == "allowances") && count == run.count && leased == 0 && !t.Failed() {
 				t.Error("no check was decided by a lease")
 			}
@@ -71,8 +75,8 @@ func TestRandomSequences(t *testing.T) {
 const atGuests feature = "guests"
 
 // compareSequences runs the sequences of consecutive seeds, and returns how many answers came from
-// a lease.
-func compareSequences(t *testing.T, target target, forced []feature, first, count int) (leased int) {
+// a lease, and how many of those were the first of their key.
+func compareSequences(t *testing.T, target target, forced []feature, first, count int) (leased, atFirstSight int) {
 	h, generator := &harness{t: t}, sequences(target, forced)
 	var compared, failed, withChoices int
 	for seed := first; seed < first+count && failed < *failures; seed++ {
@@ -83,6 +87,7 @@ func compareSequences(t *testing.T, target target, forced []feature, first, coun
 		}
 		o := h.run(g.sequence)
 		compared, leased = compared+o.compared, leased+o.leased
+		atFirstSight += o.atFirstSight
 		if len(o.choices) > 0 {
 			withChoices++
 		}
@@ -102,7 +107,7 @@ func compareSequences(t *testing.T, target target, forced []feature, first, coun
 	if compared == 0 && failed == 0 {
 		t.Error("no answer was compared")
 	}
-	return leased
+	return leased, atFirstSight
 }
 
 // modelOnly charges the model but not the product, as a defect would.

@@ -40,6 +40,8 @@ type runner struct {
 	err      error // the first difference
 	compared int   // answers
 	leased   int   // answers that a lease has decided
+	// visitors counts the users of crowds, and atFirstSight those that a standing allowance has admitted.
+	visitors, atFirstSight int
 }
 
 // An outcome is the result of running a sequence.
@@ -47,6 +49,7 @@ type outcome struct {
 	err              error // nil if the product agrees with the model
 	steps            int   // that were started
 	compared, leased int
+	atFirstSight     int
 	choices          []bool // the results of Model.Choose
 }
 
@@ -111,6 +114,7 @@ func (h *harness) attempt(seq sequence, choices []bool) (o outcome) {
 		}
 		r.finish()
 		o.err, o.compared, o.leased = r.err, r.compared, r.leased
+		o.atFirstSight = r.atFirstSight
 	})
 	return o
 }
