@@ -3,11 +3,11 @@ package node
 import "github.com/drossel-dev/drossel/node/internal/partition/quiet"
 
 func init() {
-	quiet.GateOf = func(backend any) *quiet.Gate {
+	quiet.FailClosed = func(backend any, name string) {
 		if n, ok := backend.(*Node); ok && n != nil {
-			return n.quiet
+			n.quiet.Lock()
+			n.engine.Rules.NoteFailClosed(name)
 		}
-		return nil
 	}
 }
 

@@ -71,7 +71,7 @@ func New(cfg Config) (*Limiter, error) {
 	}
 
 	if cfg.FailClosed {
-		requireQuickTakeover(l.backend)
+		announceFailClosed(l.backend, l.policy)
 	}
 	_, isClient := l.backend.(*api.Client)
 	l.routeDefaults = middleware.Options{

@@ -73,7 +73,7 @@ func (l *Limiter) route(
 	rateOf func(*http.Request) (*codeRate, error), opt middleware.Options,
 ) func(http.Handler) http.Handler {
 	if opt.FailClosed {
-		requireQuickTakeover(l.backend)
+		announceFailClosed(l.backend, opt.Policy)
 	}
 	return middleware.New(&routeChecker{l, rateOf, opt.FailClosed}, opt)
 }

@@ -2,13 +2,11 @@ package limit
 
 import "github.com/drossel-dev/drossel/node/internal/partition/quiet"
 
-// requireQuickTakeover keeps the cluster of an embedded node from becoming quiet. A limit that fails closed would
-// otherwise deny the keys of a crashed owner for 3 s.
-func requireQuickTakeover(backend Backend) {
+// announceFailClosed keeps the cluster of an embedded node from becoming quiet, and gives a name no standing
+// allowances. The limit would otherwise deny the keys of a crashed owner for 3 s, or admit them without an owner.
+func announceFailClosed(backend Backend, name string) {
 	if wrapper, ok := backend.(*inline); ok {
 		backend = wrapper.backend
 	}
-	if gate := quiet.GateOf(backend); gate != nil {
-		gate.Lock()
-	}
+	quiet.FailClosed(backend, name)
 }

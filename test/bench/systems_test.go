@@ -77,6 +77,11 @@ func getJSON(url string, into any) error {
 // counted, for by gossip several on one machine don't.
 func startGubernator(tb testing.TB, callers int) *cluster {
 	tb.Helper()
+	return startGubernators(tb, nodes, callers)
+}
+
+func startGubernators(tb testing.TB, nodes, callers int) *cluster {
+	tb.Helper()
 	wantOthers(tb)
 	program := build(tb, "gubernator", "github.com/gubernator-io/gubernator/v2/cmd/gubernator")
 	addrs := freeAddrs(tb, 2*nodes+2)
@@ -103,7 +108,7 @@ func startGubernator(tb testing.TB, callers int) *cluster {
 					peers = n
 				}
 				return nil
-			}) != nil || peers != nodes {
+			}) != nil || peers != uint64(nodes) {
 				return false
 			}
 		}

@@ -50,3 +50,26 @@ policies:
 		t.Errorf("beyond the limit: %+v", a)
 	}
 }
+
+// TestStandingAllowances shows their reports and reviews in nodes that took seconds to start.
+func TestStandingAllowances(t *testing.T) {
+	machine.Heavy(t)
+	t.Parallel()
+	c := newSlowCluster(t, `version: 1
+policies:
+  visit: {key: [user], limits: [{rate: 60/min, burst: 10000}]}
+`)
+	c.start(0, 1, 2)
+	visitors := 0
+	c.poll("a new key that needs no message", func() bool {
+		visitors++
+		return c.check(0, object{"policy": "visit", "key": fmt.Sprint(visitors)}).DecidedBy == "lease"
+	})
+	key := fmt.Sprint(visitors)
+	if a := c.check(1, object{"policy": "visit", "key": key, "cost": 5000}); a.Remaining > 5000 {
+		t.Errorf("after a cost of 5,000: %+v", a)
+	}
+	if a := c.check(0, object{"policy": "visit", "key": key}); a.Remaining > 5100 {
+		t.Errorf("the key is not listed: %+v", a)
+	}
+}

@@ -45,7 +45,7 @@ func TestAllowancesKeepAQuotaExact(t *testing.T) {
 type crowd struct{}
 
 func (crowd) run(r *runner) {
-	for i := 0; i < 200 && r.active(); i++ {
+	for i := 0; i < 240 && r.active(); i++ {
 		r.visitors++
 		before := r.leased
 		check{Via: i, User: fmt.Sprint("visitor", r.visitors), Tokens: 1}.run(r)

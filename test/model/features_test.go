@@ -101,7 +101,7 @@ var allFeatures = []feature{
 
 // requires lists the features that come with a feature.
 var requires = map[feature][]feature{
-	allowances: {leases}, standing: {leases, buckets},
+	allowances: {leases}, standing: {leases, buckets, noTokenLimit},
 	reusedIDs: {requestIDs}, refundIDs: {refunds}, idFlood: {requestIDs},
 	extensions: {reservations}, abandoning: {reservations, passingTime}, slots: {reservations},
 	attempts: {reservations, bans}, linking: {severalKeys}, repricing: {weights}, rebilling: {billing},
@@ -126,6 +126,8 @@ var unsupported = map[target][]feature{
 var conflicts = [][]feature{
 	// The first queue that refuses answers for all keys.
 	{queues, severalKeys}, {queues, slots},
+	// No crowd would get a standing allowance.
+	{standing, queues}, {standing, chargeAfter}, {standing, apiKeys}, {standing, finalizing}, {standing, slots},
 }
 
 type featureSet map[feature]bool

@@ -66,7 +66,7 @@ func (g *generator) policy(key string) Policy {
 func (g *generator) limit(name, unit string) Limit {
 	l := Limit{Name: name, Unit: unit}
 	switch {
-	case g.sometimes(standing, 90), g.sometimes(buckets, 65):
+	case g.wantsStanding(), g.sometimes(buckets, 65):
 		l.Rate = "1/s"
 	case g.sometimes(slidingWindows, 65):
 		l.Rate, l.Sliding = pick(g, "1/s", "1/min", "1/h"), true
@@ -77,6 +77,11 @@ func (g *generator) limit(name, unit string) Limit {
 		l.Starts = ByRequest
 	}
 	return g.resized(l)
+}
+
+// wantsStanding reports whether a limit must suit standing allowances. Only edits bring others.
+func (g *generator) wantsStanding() bool {
+	return g.on[standing] && (g.history.current.Policies == nil || g.chance(70))
 }
 
 // resized returns a limit of the same algorithm and window, with a new size. Sliding windows stay
@@ -94,8 +99,8 @@ func (g *generator) resized(l Limit) Limit {
 	switch {
 	case l.InFlight > 0:
 		l.InFlight = pick[int64](g, 1, 2, 3)
-	case l.isBucket() && g.sometimes(standing, 80):
-		l.Rate, l.Burst = fmt.Sprint(max(count, 100), "/min"), pick[int64](g, 0, 48)
+	case l.isBucket() && g.wantsStanding():
+		l.Rate, l.Burst = fmt.Sprint(count+50, "/min"), pick[int64](g, 0, 48)
 	case l.isBucket():
 		l.Rate, l.Burst = fmt.Sprint(count, "/", pick(g, "s", "min", "h", "d")), pick[int64](g, 0, 0, 60)
 	case l.Sliding:

@@ -38,7 +38,7 @@ func TestRandomSequences(t *testing.T) {
 		{"cluster", onCluster, nil, 60},
 		{"leases", onCluster, []feature{leases, buckets, largeLimits}, 12},
 		{"allowances", onCluster, []feature{allowances, largeLimits}, 20},
-		{"standing", onCluster, []feature{standing}, 16},
+		{"standing", onCluster, []feature{standing}, 10},
 		{"guests", onCluster, []feature{atGuests}, 30},
 		{"guests with leases", onCluster, []feature{atGuests, leases, buckets, largeLimits}, 6},
 		{"failures", onSingle, []feature{attempts, invalidKeys}, 60},

@@ -13,7 +13,9 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/limit"
 	"github.com/drossel-dev/drossel/test/machine"
+	"github.com/drossel-dev/drossel/transport/middleware"
 )
 
 const sitePolicies = `
@@ -148,6 +150,28 @@ func TestStandingAllowancesDecideNewKeys(t *testing.T) {
 			if local := s.localPercent(req); local > 55 {
 				t.Errorf("%s, cost %d: %d %% of the checks need no message", req.Policy, req.Cost, local)
 			}
+		}
+	})
+}
+
+func TestRouteThatFailsClosedHasNoStandingAllowance(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, nil)
+		for _, m := range s.ready() {
+			limiter, err := limit.New(limit.Config{Using: m.Node})
+			if err != nil {
+				t.Fatal(err)
+			}
+			limiter.Limit("100/min", limit.Named("closed route"), limit.With(middleware.Options{FailClosed: true}))
+		}
+		closed := policy.Request{Policy: "closed route", Limit: &visits}
+		var open, failClosed int
+		for range 12 {
+			time.Sleep(time.Second)
+			open, failClosed = s.localPercent(codeVisit), s.localPercent(closed)
+		}
+		if open < 100 || failClosed > 55 {
+			t.Errorf("%d %% of the checks need no message, and %d %% with FailClosed", open, failClosed)
 		}
 	})
 }
@@ -493,8 +517,8 @@ func TestRandomStandingAllowances(t *testing.T) {
 			s.setup.delay = roughDelay(min(s.usual, 20*ms), s.longest, s.longer/20, seed)
 			s.setup.groups, s.shares, s.costs = nil, nil, nil
 			for i := range keys {
-				limit := bucket.Limit{Count: 4, Per: time.Second, Burst: 48}
-				s.setup.groups = append(s.setup.groups, &group{policy: "p", key: fmt.Sprint(i), limits: []bucket.Limit{limit}})
+				limits := []bucket.Limit{{Count: 4, Per: time.Second, Burst: 48}}
+				s.setup.groups = append(s.setup.groups, &group{policy: "p", key: fmt.Sprint(i), limits: limits})
 				s.shares = append(s.shares, []float64{0.1, 0.5 / (keys - 5)}[min(i/5, 1)])
 				s.costs = append(s.costs, []int64{4, 1}[min(i/5, 1)])
 			}

@@ -53,13 +53,17 @@ func (b *Builder) Inline(set *Set, req *policy.Request) (*Plan, error) {
 	return p, err
 }
 
+// NoteFailClosed gives the rates in code with a name no standing allowances. Call it before their first check.
+func (b *Builder) NoteFailClosed(name string) { b.failClosed.Store(name, true) }
+
 // keep prepares the plan of one request for use by others.
 func (p *Plan) keep(form inlineForm) {
 	p.Name = strings.Clone(p.Name) // it may be part of a request's buffer
 	p.keptAs = &form
 	if p.Leased {
 		p.Floors = allowance.Floors(p.Limits)
-		p.MayStand = allowance.MayStand(p.Group, p.Floors)
+		_, failsClosed := p.builder.failClosed.Load(p.Name)
+		p.MayStand = !failsClosed && allowance.MayStand(p.Group, p.Floors)
 	}
 	runtime.AddCleanup(p, (*table.Group).Release, p.Group) // checks in flight may use it after its eviction
 }

@@ -5,5 +5,7 @@
 // A [Holder] keeps this node's allowances, in one account for each owner. Neither an account nor the
 // ledger of a Grantor sends messages or starts goroutines, so tests can explore all their interleavings.
 //
+// The files standing_* add one allowance for all keys that an owner has not listed. STANDING.md has its rules.
+//
 // The package does not serve hot keys, which need more tokens than an allowance has: see leasecache.
 package allowance
