@@ -78,16 +78,17 @@ func (api scaleAPI) send(b *testing.B, c *cluster, load scaleLoad, d time.Durati
 	calls := make([]int, len(c.conns))
 	end := time.Now().Add(d)
 	err := inParallel(len(c.conns), func(i int) error {
+		random := rand.New(rand.NewPCG(streams.Add(1), 0))
 		for due := time.Now(); ; calls[i]++ {
-			due = due.Add(time.Duration(rand.ExpFloat64() * float64(time.Second) / float64(load.calls)))
+			due = due.Add(time.Duration(random.ExpFloat64() * float64(time.Second) / float64(load.calls)))
 			if due.After(end) {
-				time.Sleep(time.Until(end))
+				runIdle(b, time.Until(end))
 				return nil
 			}
-			time.Sleep(time.Until(due))
+			runIdle(b, time.Until(due))
 			var message []byte
 			for range load.checks {
-				message = nested(message, 1, api.item(fmt.Sprint("k", rand.IntN(scaleKeys))))
+				message = nested(message, 1, api.item(fmt.Sprint("k", random.IntN(scaleKeys))))
 			}
 			answer, err := invoke(b.Context(), c.conns[i], api.method, message)
 			if err == nil {

@@ -15,10 +15,11 @@ func TestQuietCluster(t *testing.T) {
 			isQuiet := func() bool {
 				return strings.Contains(run(t, "status", "--addr", all[0].http).stdout, "--failure-timeout 400ms keeps 0.4 s")
 			}
-			time.Sleep(14 * time.Second)
-			if args == nil {
-				waitEvery(t, time.Second, "the cluster to be quiet", isQuiet)
-			} else if isQuiet() {
+			began := time.Now()
+			waitEvery(t, time.Second, "the cluster to be quiet", func() bool {
+				return isQuiet() || (args != nil && time.Since(began) > 15*time.Second)
+			})
+			if args != nil && isQuiet() {
 				t.Fatal("the cluster is quiet despite the flag")
 			}
 			owned := func() (n int) {

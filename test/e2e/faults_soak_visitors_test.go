@@ -26,7 +26,9 @@ func (v *soakVisitors) load(x *soak) {
 		return a, err == nil && code == http.StatusOK
 	}
 	x.calls.Go(func() {
-		for ; !x.stop.Load(); time.Sleep(25 * time.Millisecond) {
+		ticks := time.NewTicker(25 * time.Millisecond)
+		defer ticks.Stop()
+		for ; !x.stop.Load(); <-ticks.C {
 			v.once++
 			if a, ok := ask(v.once, fmt.Sprint("once", v.once)); ok && a.DecidedBy == "lease" {
 				v.atFirstSight++
@@ -34,6 +36,8 @@ func (v *soakVisitors) load(x *soak) {
 		}
 	})
 	x.calls.Go(func() {
+		ticks := time.NewTicker(20 * time.Millisecond)
+		defer ticks.Stop()
 		for !x.stop.Load() {
 			c := &crop{name: fmt.Sprint("burst", len(v.bursts)), kind: 'b', limit: 60, period: time.Minute}
 			for turn := 0; turn < 80 && !x.stop.Load(); turn++ {
@@ -41,7 +45,7 @@ func (v *soakVisitors) load(x *soak) {
 				if a, ok := ask(turn, c.name); ok && a.Allowed {
 					c.admitted = append(c.admitted, admission{begun, x.elapsed()})
 				}
-				time.Sleep(20 * time.Millisecond)
+				<-ticks.C
 			}
 			v.bursts = append(v.bursts, c)
 		}

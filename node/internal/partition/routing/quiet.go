@@ -43,7 +43,9 @@ func (r *Router) awaitQuickCluster(ctx context.Context) {
 	}
 }
 
-func hasQuietLeases(now bucket.Instant, m *ownership.Machine) bool { return m.Pacer().HasQuietLeases(now) }
+func hasQuietLeases(now bucket.Instant, m *ownership.Machine) bool {
+	return m.Pacer().HasQuietLeases(now)
+}
 
 func hasSilentMember(now bucket.Instant, m *ownership.Machine) bool {
 	isSilent := func(r ownership.MemberReport) bool { return r.Listed && r.Silent }
