@@ -50,7 +50,7 @@ func (m machineSeat) RoutesSince(now bucket.Instant, since seat.Cursor) (r seat.
 	}
 	if m.pacing.extensions == slack.Allowed {
 		r.Slack = m.pacing.ownerSlack
-		r.Quiet = pacer{m.Machine}.HasQuietLeases(now)
+		r.Quiet = pacer(m).HasQuietLeases(now)
 	}
 	if !r.Continues(since) {
 		since = seat.Cursor{}

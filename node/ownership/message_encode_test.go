@@ -177,7 +177,7 @@ func TestDecodeRejectsInvalidMessages(t *testing.T) {
 	tests := []struct{ name, text, want string }{
 		{"nothing", ``, "type 0: unexpected end of input"},
 		{"type 0", `00`, "type 0: unknown"},
-		{"a type to come", `18`, "type 24: unknown"},
+		{"a type to come", `19`, "type 25: unknown"},
 		{"an extension of over 16 s", `16 01 8080808040 00 00 00`, "want at most 15.6s"},
 		{"terms without a heartbeat", `16 01 00 00 00 00 05`, "no heartbeat follows"},
 		{"no state", `01` + zeros + `00 00` + zeros + `00`, "state 0, want 1 to 3"},

@@ -89,7 +89,7 @@ var mutants = []mutant{
 	{"partitions are never replicated", "test/sim", "TestCrash",
 		"node/internal/partition/replicate.go", "	if !ok {\n", "	if !ok || true {\n"},
 	{"replicas are not updated", "test/sim", "TestCrash",
-		"node/internal/partition/replicate.go", "	for _, id := range m.owned.ChangedBeyond(part, horizon, buf[:0]) {", "	for _, id := range m.owned.ChangedBeyond(part, horizon, buf[:0])[:0] {"},
+		"node/internal/partition/replicate.go", "m.owned.ChangedBeyond(part, horizon, buf[:0])", "m.owned.ChangedBeyond(part, horizon, buf[:0])[:0]"},
 	{"a takeover ignores the replica", "test/sim", "TestCrash",
 		"node/internal/partition/apply.go", "		m.move(a.Partition, replica, owned)", "		m.tables.clear(a.Partition, owned)"},
 	{"replicas ignore zones", "test/sim", "TestFleetZones",
