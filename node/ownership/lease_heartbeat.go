@@ -221,6 +221,8 @@ func (m *Machine) ackDeferred(now bucket.Instant) {
 		who := Member{id, hb.Incarnation}
 		if hb.Digest == m.digest() && !m.voter.isLost(who) {
 			m.sendAck(now, who, hb)
+		} else if !m.list.Has(id) && m.isAway(now, id) { // or the last heartbeat of a former member keeps this one awake
+			delete(m.deferred, id)
 		}
 	}
 }

@@ -92,3 +92,13 @@ func TestJoinsAfterQuietPeriod(t *testing.T) {
 	}
 	w.sound(t)
 }
+
+func TestLateHeartbeatOfFormerMemberIsForgotten(t *testing.T) {
+	w := newQuietWorld(t, 1, 3)
+	h := w.hosts[name(0)]
+	h.m.Receive(h.time(), "gone", &Heartbeat{Incarnation: 1, Seq: 1, State: Leaving, Digest: 1})
+	h.flush()
+	if w.run(w.now + 2*calmAfter); !h.m.Pacer().IsResting() {
+		t.Error("the member does not rest again")
+	}
+}
