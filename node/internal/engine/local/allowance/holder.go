@@ -34,6 +34,7 @@ type Holder struct {
 	draining atomic.Bool
 	opened   clock.Wake
 	variety  variety
+	phase    time.Duration // of large standing reports, which share one wake-up of this node
 
 	mu        sync.Mutex                                  // guards unstarted, admitted, and changes of accounts
 	accounts  atomic.Pointer[map[string]*account]         // by owner; the map is never modified
@@ -48,6 +49,7 @@ type BillFunc func(partition int, id bucket.ID, g *table.Group, tokens int64, ea
 // NewHolder returns a Holder without allowances, and registers its goroutine.
 func NewHolder(cl *cluster.Cluster, tableBytes int64, bill BillFunc) *Holder {
 	h := &Holder{cl: cl, bill: bill, maxKeys: maxKeys(tableBytes), opened: make(clock.Wake, 1)}
+	h.phase = rand.N(time.Second)
 	h.accounts.Store(&map[string]*account{})
 	h.standing.Store(&map[string]*standingAccount{})
 	cl.GoWithPeers(h.run)
@@ -207,7 +209,7 @@ func (h *Holder) maintain(ctx context.Context, a *account) {
 			}
 		case <-a.due:
 			if next == nil {
-				next = time.After(h.untilReport(items, phase))
+				next = time.After(h.untilReport(items, reportInterval, phase))
 			}
 		case <-next:
 			next = nil
@@ -221,11 +223,11 @@ func (h *Holder) maintain(ctx context.Context, a *account) {
 // untilReport returns the time until an account's next report, given the size of its last one. A small
 // report shares the wake-ups of the common tick. A large one keeps the account's phase, so that an owner
 // does not get all of them at once.
-func (h *Holder) untilReport(items int, phase time.Duration) time.Duration {
+func (h *Holder) untilReport(items int, interval, phase time.Duration) time.Duration {
 	if items <= smallReport {
-		return clock.UntilTick(reportInterval)
+		return clock.UntilTick(interval)
 	}
-	return reportInterval - (h.cl.Elapsed()+phase)%reportInterval
+	return interval - (h.cl.Elapsed()+phase)%interval
 }
 
 // sweep returns unused allowances. If memory is short, keys that came only once make room for others.

@@ -204,6 +204,14 @@ type standingExchange struct {
 	sent bucket.Instant
 }
 
+// size returns the number of items. x may be nil.
+func (x *standingExchange) size() int {
+	if x == nil {
+		return 0
+	}
+	return len(x.items)
+}
+
 // begin returns the account's next report, or nil if none is needed.
 func (a *standingAccount) begin(number uint64, now bucket.Instant, isDraining bool) *standingExchange {
 	a.mu.Lock()

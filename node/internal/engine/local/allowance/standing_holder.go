@@ -60,21 +60,27 @@ func (h *Holder) closeStanding(a *standingAccount) {
 	h.standing.Store(&accounts)
 }
 
-// maintainStanding reports on each second, when the process is awake anyway, and when the owner asks. It returns
-// when the account is retired.
+// maintainStanding reports once a second, and when the owner asks. It returns when the account is retired.
 func (h *Holder) maintainStanding(ctx context.Context, a *standingAccount) {
-	ticks := clock.NewTicker(time.Second)
-	defer ticks.Stop()
+	next := time.NewTimer(clock.UntilTick(time.Second))
+	defer next.Stop()
+	var items int // of recent reports
 	for {
+		var isDue bool
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticks.C:
-			ticks.Next()
+		case <-next.C:
+			isDue = true
 		case <-a.urgent:
 		}
 		now := h.cl.Now()
-		if x := a.begin(h.reports.Add(1), now, h.draining.Load()); x != nil {
+		x := a.begin(h.reports.Add(1), now, h.draining.Load())
+		if isDue {
+			items = max(x.size(), items*3/4) // falls slowly, because each change of phase costs a report
+			next.Reset(h.untilReport(items, time.Second, h.phase))
+		}
+		if x != nil {
 			h.reportStanding(ctx, a, x)
 		} else if a.retire(now) {
 			h.closeStanding(a)
