@@ -102,3 +102,16 @@ func TestLateHeartbeatOfFormerMemberIsForgotten(t *testing.T) {
 		t.Error("the member does not rest again")
 	}
 }
+
+func TestStepsDuringAPauseAreNoOutage(t *testing.T) {
+	w := newQuietWorld(t, 1, 3)
+	h := w.hosts[name(0)]
+	for range 20 { // at each phase of the pause
+		w.run(w.now + 1050*ms)
+		h.m.Peers(h.time(), h.m.peers)
+		h.m.FoundAlone(h.time())
+		if h.flush(); h.m.isDeaf(h.restsUntil) {
+			t.Fatalf("at %v, the next heartbeat will report an outage", w.now)
+		}
+	}
+}
