@@ -74,7 +74,7 @@ func TestBudgets(t *testing.T) {
 		time.Sleep(500 * ms)
 		p.want("inline", cost{frames: 0.15, garbageBytes: 400}, p.load(budgetRequests, 500*time.Microsecond, anyone, inline))
 
-		time.Sleep(5 * time.Second)
+		time.Sleep(25 * time.Second) // until the standing allowances are returned
 		p.want("idle", cost{frames: 185}, func() int {
 			time.Sleep(10 * time.Second)
 			return 10

@@ -351,7 +351,7 @@ policies:
   banning: {key: [k], block_for: 1m, limits: {requests: {quota: 1000/month}}}
   queued: {key: [k], max_wait: 1s, limits: {requests: 6000/min}}
   api: {key: [k], limits: [{quota: 1000/year}]} # as in newBackupFleet
-  busy: {key: [k], limits: {requests: 6000/min}}
+  busy: {key: [k], limits: {requests: {rate: 1/h, burst: 1000000}}} # too slow for standing allowances
   slow: {key: [k], limits: {requests: {rate: 1/h, burst: 1000}}}
   paced: {key: [k], limits: {requests: 60/min}}
   partner: {key: [k], pausable: true, limits: {requests: 6000/min}}
