@@ -26,7 +26,7 @@ type registry struct {
 	waiters  []waiter                    // in the order of their changes
 	asked    uint64                      // holders were asked to confirm the changes up to this one
 
-	// savings counts the forwarded checks that holders have saved, less the cost of confirming single keys.
+	// savings counts the forwarded checks that holders have saved, minus the cost of confirming single keys.
 	savings int64
 }
 
