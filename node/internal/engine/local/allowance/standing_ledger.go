@@ -41,7 +41,7 @@ func (l *ledger) answerStanding(s *standingSession, q *standingReport, nodes int
 			r.want(t, s.heardAt)
 		}
 	}
-	r.savings = min(r.savings+int64(len(q.items)), maxSavings)
+	r.avoided = min(r.avoided+int64(len(q.items)), maxAvoided)
 	r.renew(s, q, fair, &a)
 	s.number = q.number
 	s.reply = a.encode()

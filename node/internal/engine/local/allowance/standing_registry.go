@@ -26,8 +26,8 @@ type registry struct {
 	waiters  []waiter                    // in the order of their changes
 	asked    uint64                      // holders were asked to confirm the changes up to this one
 
-	// savings counts the forwarded checks that holders have saved, minus the cost of confirming single keys.
-	savings int64
+	// avoided is the number of checks that needed no forwarding, minus the cost of confirming listed keys.
+	avoided int64
 }
 
 // A standingSession is an owner's record of one holder.
@@ -100,7 +100,7 @@ func (r *registry) unconfirmed(change uint64, now time.Duration) (tokens int64, 
 }
 
 // hurry returns the tokens that may still be spent against a change, and asks their holders to confirm it.
-// done is closed when they have. It is nil if none is expected to. Each holder that is asked lowers the savings
+// done is closed when they have. It is nil if none is expected to. Each holder that is asked lowers r.avoided
 // by cost.
 func (r *registry) hurry(
 	change uint64, cost int64, now time.Duration, notify func(node string),
@@ -121,7 +121,7 @@ func (r *registry) hurry(
 	for _, s := range r.holders {
 		notify(s.node)
 	}
-	r.savings = max(r.savings-cost*int64(len(r.holders)), -1)
+	r.avoided = max(r.avoided-cost*int64(len(r.holders)), -1)
 	w := waiter{r.latest, make(chan struct{})}
 	r.waiters = append(r.waiters, w)
 	return tokens, w.done
@@ -229,15 +229,15 @@ func (r *registry) closeScopeLocked(s *scopeState, now time.Duration) uint64 {
 const (
 	// confirmationCost is the cost of one holder's confirmation, in forwarded checks: a notice and two reports.
 	confirmationCost = 3
-	// A scope opens with savings of at least minSavings. They never exceed maxSavings.
-	minSavings, maxSavings = 128, 4096
+	// Opening a scope raises registry.avoided to at least minAvoided. It never exceeds maxAvoided.
+	minAvoided, maxAvoided = 128, 4096
 )
 
 // isWasteful reports whether confirmations have cost more messages than the holders have saved.
 func (r *registry) isWasteful() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.savings < 0
+	return r.avoided < 0
 }
 
 // review writes off silent holders, and closes unused scopes. It starts to guard those that may open, and
@@ -293,7 +293,7 @@ func (r *registry) openScopes(opening []*scopeState) (more bool) {
 	for _, s := range opening {
 		if s.closedAt.Load() == 0 {
 			r.publishLocked(subject{kind: scopeSubject, scope: s.scope}, true)
-			r.savings = max(r.savings, minSavings)
+			r.avoided = max(r.avoided, minAvoided)
 		}
 	}
 	return len(r.sessions)+len(r.scopes) > 0
