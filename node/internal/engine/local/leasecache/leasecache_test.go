@@ -196,6 +196,7 @@ func TestSpendAndReturn(t *testing.T) {
 		}
 		w.leaving.Store(true)
 		time.Sleep(100 * time.Millisecond)
+		synctest.Wait() // a sweep at this instant queues the return again, until the outbox finds nothing to send
 		if !w.Returned() {
 			t.Errorf("not all is returned: %+v", w.Entries())
 		}
