@@ -122,9 +122,7 @@ func (b *backupWriter) WritePage(p node.BackupPage) error {
 	for _, e := range p.Entries {
 		b.entries = append(b.entries, e)
 		b.entryBytes += 100 + len(e.Text) // about its size as JSON
-		if e.Text != "" {
-			b.sum.countEntry(e.Text)
-		}
+		b.sum.countEntry(e.Text)
 	}
 	var err error
 	if len(b.batches) >= chunkBytes {

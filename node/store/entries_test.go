@@ -74,8 +74,9 @@ func TestEntriesMatchMap(t *testing.T) {
 			}
 		}
 		s.Close()
-		if sum, err := Verify(dir); err != nil || sum.Limits != len(want) || len(sum.Damage) > 0 {
-			t.Fatalf("%+v, %v, want %d entries", sum, err, len(want))
+		overrides := slices.DeleteFunc(sorted, func(e table.Entry) bool { return e.Text == "" })
+		if sum, err := Verify(dir); err != nil || sum.Limits != len(overrides) || len(sum.Damage) > 0 {
+			t.Fatalf("%+v, %v, want %d overrides", sum, err, len(overrides))
 		}
 	}
 }

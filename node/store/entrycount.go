@@ -17,11 +17,12 @@ const (
 // balanceMark surrounds the top-ups of a key, which follow its override. Package credits defines the format.
 const balanceMark = "\x02"
 
-// countEntry counts an entry by its kind. The names of keys are not counted.
+// countEntry counts an entry by its kind. Tombstones and the names of keys are not counted.
 func (s *Summary) countEntry(text string) {
 	_, text = table.CutLineage(text)
 	rest := text[min(policyOffset, len(text)):]
 	switch {
+	case text == "":
 	case !strings.HasPrefix(text, table.NameMark):
 		if !strings.HasPrefix(text, balanceMark) {
 			s.Limits++

@@ -25,6 +25,7 @@ func TestSummaryCountsEachKindOfEntry(t *testing.T) {
 	for i, text := range []string{
 		"override", table.NameMark + "name", key, key, key, customer, customer,
 		account.Stored(), account.Join("override", credits.Long),
+		"", table.LineageMark + "\x00\x01\x00", // tombstones
 	} {
 		entries = append(entries, table.Entry{ID: bucket.ID{Hi: uint64(i + 1)}, Number: 1, Text: text})
 	}

@@ -48,7 +48,7 @@ func TestScrubErasesOnlyDeletedRecords(t *testing.T) {
 	}
 	reader.Wait()
 	must(s.Close())
-	if sum, err := store.Verify(dir); err != nil || len(sum.Damage) > 0 || sum.Limits != len(entries) {
+	if sum, err := store.Verify(dir); err != nil || len(sum.Damage) > 0 || sum.Limits != len(entries)-3 {
 		t.Errorf("got %+v, %v", sum, err)
 	}
 }
