@@ -30,7 +30,7 @@ var mutants = []mutant{
 		"node/internal/partition/merge/awaited.go", `if f.Lost != "" && !f.Minority {`, `if f.Lost != "" && !f.Minority && !f.recovered {`},
 	{"a branch on a disk is not offered", "test/sim", "TestChangingSidesAddUp/down at the heal",
 		"node/internal/partition/merge/branchsync.go", "found.hasBranch() &&", "false &&"},
-	{"a branch in memory is not offered", "test/sim", "TestSecondFounderKeepsUnwrittenUsage",
+	{"a branch in memory is not offered", "test/sim", "TestReservationsAcrossSides/one minority",
 		"node/internal/partition/merge/remains.go", "	m.branches.keep(part, wasOpen)\n", ""},
 	{"a branch of the partition itself is not recorded", "test/sim", "TestChangingSidesAddUp/a part of a side wins",
 		"node/internal/partition/merge/awaited.go", "	r.recordBranches(m.parts[part].isUnused)\n", ""},

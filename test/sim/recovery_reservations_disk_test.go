@@ -254,7 +254,7 @@ func TestLateDisksBringTheirReservations(t *testing.T) {
 	}
 }
 
-// Two nodes restart with Expect 1. The second recovers from the disk of the first, whose last usage is only in memory.
+// Nodes restart one by one with Expect 1, while the last usage of the first is only in memory.
 func TestSecondFounderKeepsUnwrittenUsage(t *testing.T) {
 	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
