@@ -51,9 +51,7 @@ func TestBudgets(t *testing.T) {
 		p.want("unseen", cost{frames: 4.7, allocations: 88}, p.load(3000, 500*time.Microsecond, func(i int) int { return i }, paid))
 		p.load(3*budgetCustomers, 100*time.Microsecond, inOrder, paid)()
 		time.Sleep(500 * ms)
-		// These reports of allowances are neither small nor large. Depending on their random phase, they use both
-		// schedules, which adds up to 0.03 frames.
-		p.want("uniform", cost{0.22, 220, 21, 3600}, p.load(budgetRequests, 500*time.Microsecond, anyone, paid))
+		p.want("uniform", cost{0.2, 220, 21, 3600}, p.load(budgetRequests, 500*time.Microsecond, anyone, paid))
 		p.want("usage events", cost{allocations: 18}, p.flush)
 
 		byZipf := func(int) int { // with the exponent 0.75

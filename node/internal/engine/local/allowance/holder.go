@@ -195,7 +195,7 @@ func (h *Holder) maintain(ctx context.Context, a *account) {
 	defer sweeps.Stop()
 	phase := rand.N(reportInterval)
 	var next <-chan time.Time
-	var items int // of the last scheduled report
+	var items int // of recent scheduled reports
 	for {
 		select {
 		case <-ctx.Done():
@@ -213,14 +213,14 @@ func (h *Holder) maintain(ctx context.Context, a *account) {
 			}
 		case <-next:
 			next = nil
-			items = h.report(ctx, a)
+			items = max(h.report(ctx, a), items*3/4) // falls slowly, because each change of phase costs a report
 		case <-a.urgent:
 			h.report(ctx, a)
 		}
 	}
 }
 
-// untilReport returns the time until an account's next report, given the size of its last one. A small
+// untilReport returns the time until an account's next report, given the size of its recent ones. A small
 // report shares the wake-ups of the common tick. A large one keeps the account's phase, so that an owner
 // does not get all of them at once.
 func (h *Holder) untilReport(items int, interval, phase time.Duration) time.Duration {
