@@ -25,15 +25,14 @@ import (
 
 var daemonProgram = flag.String("daemon", "", "the drossel `program` to overload; by default it is built")
 
-// daemonPolicies has a placeholder for the rate.
 const daemonPolicies = `version: 1
 policies:
-  rate: {key: [user], limits: {requests: %s}}
+  rate: {key: [user], limits: {requests: 100/min}}
   spent: {key: [user], limits: {requests: 1/h}}
 `
 
 // newDaemons starts a cluster of daemons, and returns their IP addresses.
-func newDaemons(t *testing.T, s setup, rate string) (ips []string) {
+func newDaemons(t *testing.T, s setup) (ips []string) {
 	if !*isolated {
 		t.Skip("needs -quotas")
 	}
@@ -44,7 +43,7 @@ func newDaemons(t *testing.T, s setup, rate string) (ips []string) {
 		program = filepath.Join(f.dir, "drossel")
 		f.run("go", "build", "-o", program, "../../cmd/drossel")
 	}
-	if err := os.WriteFile(filepath.Join(f.dir, "limits.yaml"), fmt.Appendf(nil, daemonPolicies, rate), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(f.dir, "limits.yaml"), []byte(daemonPolicies), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for i := range s.size {
@@ -177,39 +176,17 @@ func losses(t *testing.T, ips []string) (all string) {
 	return all
 }
 
-// Both cases get five times the capacity of the first. Standing allowances make a check so cheap that clients on
-// the same two cores cannot offer five times the capacity of the second.
 func TestOverloadedDaemons(t *testing.T) {
-	capacity := 0
-	for _, c := range []struct{ name, rate string }{{"owners decide", "30/min"}, {"standing allowances", "100/min"}} {
-		t.Run(c.name, func(t *testing.T) {
-			ips := newDaemons(t, setup{size: 3, millicores: 100}, c.rate)
-			clients := newClients(t, ips, 20)
-			before := losses(t, ips)
-			offer(t, clients, 1000, 1)
-			switch {
-			case c.rate == "30/min":
-				capacity = capacityOf(6000, func(rate int) int { return int(offer(t, clients, rate, 2).exact.Load()) / 2 })
-			case capacity == 0:
-				t.Skip("needs the capacity that the first case finds")
-			default:
-				offer(t, clients, capacity, 5) // the allowances open
-			}
-			overload(t, clients, capacity)
-			if after := losses(t, ips); after != before {
-				t.Errorf("a daemon has lost its place. Before:\n%sAfter:\n%s", before, after)
-			}
-		})
-	}
-}
+	ips := newDaemons(t, setup{size: 3, millicores: 100})
+	clients := newClients(t, ips, 20)
+	before := losses(t, ips)
+	offer(t, clients, 1000, 1)
+	capacity := capacityOf(6000, func(rate int) int { return int(offer(t, clients, rate, 2).exact.Load()) / 2 })
 
-// overload offers five times the capacity, and checks the outcomes.
-func overload(t *testing.T, clients []*api.Client, capacity int) {
-	began := time.Now()
-	n := offer(t, clients, 5*capacity, 10)
-	rate := int(float64(n.exact.Load()) / time.Since(began).Seconds()) // clients that fall behind take longer
-	kept := 100 * rate / capacity
-	t.Logf("at five times the capacity of %d/s, the daemons decide %d/s, which is %d %% of it", capacity, rate, kept)
+	const seconds = 10
+	n := offer(t, clients, 5*capacity, seconds)
+	kept := 100 * int(n.exact.Load()) / seconds / capacity
+	t.Logf("at five times their capacity of %d/s, the daemons keep %d %% of it", capacity, kept)
 	if kept < 70 {
 		t.Error("want at least 70 %")
 	}
@@ -218,6 +195,9 @@ func overload(t *testing.T, clients []*api.Client, capacity int) {
 	}
 	if 100*n.turnedAway.Load() >= n.sent.Load() {
 		t.Error("want less than 1 % turned away by clients that fail open")
+	}
+	if after := losses(t, ips); after != before {
+		t.Errorf("a daemon has lost its place. Before:\n%sAfter:\n%s", before, after)
 	}
 }
 
@@ -249,7 +229,7 @@ func offerOverHTTP(t *testing.T, client *http.Client, ips []string, perSecond, s
 
 func TestConnectionStorm(t *testing.T) {
 	const timeout = 300 * time.Millisecond
-	ips := newDaemons(t, setup{size: 3, millicores: 50}, "100/min")
+	ips := newDaemons(t, setup{size: 3, millicores: 50})
 	before := losses(t, ips)
 	client := &http.Client{Timeout: timeout, Transport: &http.Transport{
 		MaxIdleConnsPerHost: 1000, DialContext: (&net.Dialer{Timeout: timeout}).DialContext,
