@@ -40,7 +40,7 @@ func newMany(t testing.TB) *many {
 	machine.Program(t, "redis-server")
 	// An address of their own, so that the port that is free is nobody else's the next moment.
 	m := &many{TB: t, host: machine.Loopback(t, fmt.Sprintf("127.%d.%d.1", 64+rand.IntN(64), rand.IntN(256))), cmds: make(map[int]*exec.Cmd)}
-	t.TempDir() // the first call registers the removal of all, which must follow the end of the servers
+	t.TempDir() // cleanups run in reverse order, so the directories are removed after the servers have ended
 	t.Cleanup(func() {
 		for port := range m.cmds {
 			m.kill(port)
