@@ -183,9 +183,10 @@ func TestOverloadedDaemons(t *testing.T) {
 	offer(t, clients, 1000, 1)
 	capacity := capacityOf(6000, func(rate int) int { return int(offer(t, clients, rate, 2).exact.Load()) / 2 })
 
-	const seconds = 10
-	n := offer(t, clients, 5*capacity, seconds)
-	kept := 100 * int(n.exact.Load()) / seconds / capacity
+	began := time.Now()
+	n := offer(t, clients, 5*capacity, 10)
+	rate := int(float64(n.exact.Load()) / time.Since(began).Seconds()) // clients that fall behind take longer
+	kept := 100 * rate / capacity
 	t.Logf("at five times their capacity of %d/s, the daemons keep %d %% of it", capacity, kept)
 	if kept < 70 {
 		t.Error("want at least 70 %")
