@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -45,6 +46,8 @@ type eventCost struct {
 
 func testLargeFleet(t *testing.T, size, partitions int, steps ...func(*largeRun)) {
 	machine.SkipRace(t)
+	// A thousand instances keep gigabytes alive, which the GOGC of test/run would multiply by five.
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(10 << 30))
 	synctest.Test(t, func(t *testing.T) {
 		r := newLargeRun(t, cmp.Or(*seed, 1), size, func(c *node.Config) { c.Ring.Partitions = partitions })
 		for _, step := range steps {
