@@ -179,4 +179,11 @@ func TestMaximum(t *testing.T) {
 		})
 	}
 	replay(t, on(onNode, userPolicy(tokenQuota("a", 100)), call(1), restart{}, peek, pass{time.Minute}, peek))
+
+	for _, target := range []target{onNode, onCluster} {
+		upgrade := on(target, userPolicy(tokenQuota("a", 100)),
+			call(1), peek, pass{time.Minute}, peek, finalize{}, call(2), peek, pass{time.Minute}, peek)
+		upgrade.Unfinalized = true
+		replay(t, upgrade)
+	}
 }
