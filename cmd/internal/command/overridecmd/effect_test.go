@@ -97,3 +97,28 @@ policies:
 		}
 	}
 }
+
+func TestUnnamedRateChangesDailyQuota(t *testing.T) {
+	run := drossel.LiveNode(t, `version: 1
+prices: {default: {input_tokens: 2, output_tokens: 8}}
+policies:
+  api:
+    key: [user]
+    limits: {requests: 100/day, price: 10/month}
+    tiers: {gold: {limits: {requests: 500/day}}}
+  two: {key: [user], limits: {requests: 100/day, price: 10/day}}
+  spend: {key: [user], limits: {price: 10/day}}`)
+	run("override set api ann --rate 50/day", cli.ExitYes, "requests: quota 50/day")
+	run("override set api bob --rate 50/day --burst 5", cli.ExitYes, "requests: 50/d", "burst 5")
+	run("override set spend ann --rate 2.5/day", cli.ExitYes, "after:  price: quota 2.5/day")
+	run("override set api cat --rate 50/s", cli.ExitNo, "--name")
+	run("override set two cat --rate 50/day", cli.ExitNo, "--name")
+
+	run("override set api eve --rate 0/s", cli.ExitYes)
+	run("check api eve", cli.ExitNo)
+	run("check api eve --attr tier=gold", cli.ExitNo)
+
+	commandtest.Chdir(t, map[string]string{"day.csv": "key,rate\nzed,7/day\n"})
+	run("override import day.csv --policy api", cli.ExitYes)
+	run("policy explain --policy api --key zed --attr tier=gold", cli.ExitYes, "quota 7/day")
+}

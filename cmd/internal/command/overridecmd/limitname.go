@@ -70,6 +70,33 @@ func chooseLimit(p *policy.Policy, limits keyLimits, kind, amount string) (strin
 	return only.Name, nil
 }
 
+// quotaMeantBy returns the name of the quota that a rate is meant for, or "". In a map of limits, 100/day is a
+// quota although it reads like a rate. So where there is no rate, one of the same period stands for the quota,
+// and 0/s for any that applies to all requests. limits are those of the key.
+func quotaMeantBy(rate string, p *policy.Policy, limits keyLimits) string {
+	own := limitsOfVariant(p)
+	if len(own.namesOf("rate")) > 0 {
+		return ""
+	}
+	parsed, err := policy.ParseRate(rate)
+	blocks := err == nil && parsed.Count == 0
+	period := periodOf("rate", rate)
+	names := slices.DeleteFunc(own.namesOf("quota"), func(name string) bool {
+		quota := own.named(name)
+		hasPeriod := period != bucket.Limit{} && period == periodOf("rate", quota.Limit)
+		return isConditional(quota) || !blocks && !hasPeriod
+	})
+	if len(names) == 0 || len(names) > 1 && !blocks {
+		return ""
+	}
+	// The key's tier or override may have other limits than the policy.
+	hasOtherRate := slices.ContainsFunc(limits.namesOf("rate"), func(name string) bool { return name != names[0] })
+	if hasOtherRate || len(limits) > 0 && !limits.has(names[0]) {
+		return ""
+	}
+	return names[0]
+}
+
 var periodPattern = regexp.MustCompile(`(?i)(?:/|\bper\b)([^,]*)`)
 
 // periodOf returns a rate or quota of 1 with the period of text, or the zero value if that is invalid. text
@@ -115,7 +142,10 @@ func (k overrideSpec) withName(policyName string, limits keyLimits, namer *limit
 	case k.quota != "":
 		k.name, err = chooseLimit(p, limits, "quota", k.quota)
 	default:
-		k.name, err = chooseLimit(p, limits, "rate", k.rate)
+		k.name = quotaMeantBy(k.rate, p, limits)
+		if k.keepsKind = k.name != ""; !k.keepsKind {
+			k.name, err = chooseLimit(p, limits, "rate", k.rate)
+		}
 	}
 	if errors.Is(err, errAmbiguousLimit) {
 		return k, err
