@@ -112,6 +112,10 @@ func (c *changingCaller) compare(
 	if req.CheckOnly = !got.Allowed; req.CheckOnly {
 		c.denied++
 	}
+	// A repeated denial does not reach the owner, so it must not change the key's limits at the single node either.
+	if got.DecidedBy == policy.DenyLease && !c.isLease() {
+		return got, got
+	}
 	if want, err = c.single.Check(context.Background(), req); err != nil {
 		c.t.Error(err)
 	}
