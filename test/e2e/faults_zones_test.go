@@ -145,11 +145,11 @@ func TestOwnerAndReplicaShareZone(t *testing.T) {
 	}
 }
 
-// TestZonesOfDeployment: the doctor warns of nodes that all share a zone, and the dashboard names it.
+// TestZonesOfDeployment: the doctor accepts nodes that all share a zone, and the dashboard names it.
 func TestZonesOfDeployment(t *testing.T) {
 	takesLong(t)
 	nodes := command{swift: true}.cluster(t, 3, "--zone", "eu-west-1a")
-	diagnosed(t, nodes[0], 1, "warning: zones", "All members are in zone eu-west-1a")
+	diagnosed(t, nodes[0], 0, "No problems found in a cluster of 3 nodes")
 	b := newBrowser(t)
 	b.open("http://" + nodes[0].http + "/ui")
 	b.shows("All 3 nodes are healthy.")
