@@ -32,7 +32,7 @@ func installLiteLLM(b *testing.B) string {
 	if dir == "" {
 		wantOthers(b)
 		dir = b.TempDir()
-		run("python3", "-m", "venv", dir)
+		run("python3.14", "-m", "venv", dir) // LiteLLM does not install on Python 3.15
 		run(filepath.Join(dir, "bin", "pip"), "install", "--quiet", "litellm[proxy]=="+liteLLMVersion)
 	}
 	version := run(filepath.Join(dir, "bin", "python"), "-c", "import importlib.metadata as m; print(m.version('litellm'))")
