@@ -47,10 +47,8 @@ func TestMain(m *testing.M) {
 		for _, f := range cleanups {
 			f()
 		}
-		if code == 0 {
-			if err := writeTable(); err != nil {
-				log.Fatal(err)
-			}
+		if err := writeTable(); err != nil {
+			log.Fatal(err)
 		}
 		os.Exit(code)
 	}), goleak.IgnoreAnyFunction("github.com/hashicorp/memberlist.(*Memberlist).probeNode"),

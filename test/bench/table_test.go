@@ -37,6 +37,7 @@ const (
 type tableRow struct {
 	before, after []string
 	columns       [memoryColumn + 1]string
+	hasFailed     func() bool // its benchmark, also after it has added the row
 }
 
 func (r *tableRow) String() string {
@@ -78,8 +79,9 @@ func addRow(b *testing.B, work, ours, theirs string, multiple float64, ratios []
 	quartiles := figure(quantile(ratios, 0.25)) + " to " + figure(quantile(ratios, 0.75))
 	benchmark := "`" + strings.TrimPrefix(b.Name(), "Benchmark") + "`"
 	tableRows = append(tableRows, &tableRow{
-		before: []string{work, ours, theirs, "**" + figure(multiple) + "**", quartiles},
-		after:  []string{fmt.Sprint(len(ratios)), time.Now().Format(time.DateOnly), benchmark},
+		before:    []string{work, ours, theirs, "**" + figure(multiple) + "**", quartiles},
+		after:     []string{fmt.Sprint(len(ratios)), time.Now().Format(time.DateOnly), benchmark},
+		hasFailed: b.Failed,
 	})
 }
 
@@ -146,7 +148,8 @@ func describeMachine() string {
 		runtime.Version(), find(`v=(\S+)`, outputOf("redis-server", "--version")))
 }
 
-// writeTable updates the file of -table. It drops rows from another machine or release, because the page names only one.
+// writeTable updates the file of -table with the rows of the benchmarks that have passed. It drops rows from another
+// machine or release, because the page names only one.
 func writeTable() error {
 	if *tableFile == "" {
 		return nil
@@ -161,7 +164,12 @@ func writeTable() error {
 	}
 	var measured []string
 	for _, row := range tableRows {
-		measured = append(measured, row.String())
+		if !row.hasFailed() {
+			measured = append(measured, row.String())
+		}
+	}
+	if len(measured) == 0 {
+		return nil
 	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s%s\n\n%s\n\n", tableHead, strings.Join(mergeRows(string(page), measured), "\n"), machine)
