@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -167,16 +168,17 @@ func capacityOf(rate int, decided func(rate int) int) (capacity int) {
 	}
 }
 
-// peakOf returns the most exact decisions per second. Batches grow with the load, so the rate of
-// decisions can rise although some checks are late. The search ends only beyond twice the peak.
-func peakOf(t *testing.T, clients []*api.Client) (peak int) {
+// peakOf returns the most exact decisions per second, and the load that led to them. Batches grow with the load, so
+// the rate of decisions can rise although some checks are late. The search ends only beyond twice the peak.
+func peakOf(t *testing.T, clients []*api.Client) (peak, load int) {
 	for rate := 4000; ; rate += rate / 2 {
 		n := offer(t, clients, rate, 3)
 		decided := n.perSecond(&n.exact)
-		if decided <= peak && rate >= 2*peak {
-			return peak
+		if decided > peak {
+			peak, load = decided, rate
+		} else if rate >= 2*peak {
+			return peak, load
 		}
-		peak = max(peak, decided)
 	}
 }
 
@@ -196,6 +198,21 @@ func losses(t *testing.T, ips []string) (all string) {
 	return all
 }
 
+// overload offers more than the daemons can decide, and returns their exact decisions per second.
+func overload(t *testing.T, clients []*api.Client, perSecond int) int {
+	n := offer(t, clients, perSecond, 10)
+	if n.sending > 11*time.Second {
+		t.Fatalf("the clients took %v to send the load of 10 s: run the test on an idle machine", n.sending)
+	}
+	if 100*n.spentAdmitted.Load() >= n.spentSent.Load() {
+		t.Error("want less than 1 % of the exhausted customer's requests admitted")
+	}
+	if 100*n.turnedAway.Load() >= n.sent.Load() {
+		t.Error("want less than 1 % turned away by clients that fail open")
+	}
+	return n.perSecond(&n.exact)
+}
+
 func TestOverloadedDaemons(t *testing.T) {
 	// A check costs a client about as much CPU as a daemon, so five times the capacity of these quotas
 	// needs about one core. Saturated clients would deny checks themselves.
@@ -203,22 +220,24 @@ func TestOverloadedDaemons(t *testing.T) {
 	clients := newClients(t, ips, 20)
 	before := losses(t, ips)
 	offer(t, clients, 3000, 5) // standing allowances open
-	capacity := peakOf(t, clients)
+	peak, bestLoad := peakOf(t, clients)
 
-	n := offer(t, clients, 5*capacity, 10)
-	if n.sending > 11*time.Second {
-		t.Fatalf("the clients took %v to send the load of 10 s: run the test on an idle machine", n.sending)
+	// Samples differ severalfold under so small a quota, and the best of them overstates the capacity.
+	// So the best load is measured again, in turns with the overload.
+	const rounds = 7
+	var atBest, overloaded []int
+	for range rounds {
+		n := offer(t, clients, bestLoad, 5)
+		atBest = append(atBest, n.perSecond(&n.exact))
+		overloaded = append(overloaded, overload(t, clients, 5*peak))
 	}
-	kept := 100 * n.perSecond(&n.exact) / capacity
-	t.Logf("at five times their capacity of %d/s, the daemons keep %d %% of it", capacity, kept)
+	slices.Sort(atBest)
+	slices.Sort(overloaded)
+	capacity := atBest[rounds/2]
+	kept := 100 * overloaded[rounds/2] / capacity
+	t.Logf("at %d/s, the daemons keep %d %% of their capacity of %d/s", 5*peak, kept, capacity)
 	if kept < 70 {
 		t.Error("want at least 70 %")
-	}
-	if 100*n.spentAdmitted.Load() >= n.spentSent.Load() {
-		t.Error("want less than 1 % of the exhausted customer's requests admitted")
-	}
-	if 100*n.turnedAway.Load() >= n.sent.Load() {
-		t.Error("want less than 1 % turned away by clients that fail open")
 	}
 	if after := losses(t, ips); after != before {
 		t.Errorf("a daemon has lost its place. Before:\n%sAfter:\n%s", before, after)
