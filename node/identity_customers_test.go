@@ -265,7 +265,9 @@ func TestManyCustomers(t *testing.T) {
 			signUp(first, 1000)
 		}
 		lookups(1) // starts the watch
-		cold, warm := lookups(customers), lookups(customers)
+		cold := lookups(customers)
+		lookups(customers) // a crowded cache keeps a customer from the second check on
+		warm := lookups(customers)
 		if err := nodes[0].SetPolicies(set(t, fmt.Sprintf(text, "renamed")), Source{}); err != nil {
 			t.Fatal(err)
 		}
