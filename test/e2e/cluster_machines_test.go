@@ -36,7 +36,6 @@ for i in $(seq 20); do
 done
 kill $A $B; wait $A $B; kill $OTHER
 `)
-	cmd.Dir = t.TempDir()
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)

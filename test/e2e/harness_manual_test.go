@@ -82,6 +82,7 @@ func apart(ctx context.Context, t *testing.T, script string) *exec.Cmd {
 		machine.Lacks(t, "the right to make network namespaces", "run as root on Linux")
 	}
 	cmd := exec.CommandContext(ctx, "unshare", append(args, begin+script)...)
+	cmd.Dir = t.TempDir() // a daemon creates its data directory there
 	// On a machine with other work 250 ms may pass before an owner answers; the commands show who decides, not how fast.
 	cmd.Env = append(os.Environ(), "DROSSEL_DEADLINE=10s", endsAtOnce)
 	cmd.WaitDelay = 10 * time.Second

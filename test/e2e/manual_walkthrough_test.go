@@ -33,7 +33,6 @@ func TestWalkthroughs(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 			defer cancel()
 			cmd := apart(ctx, t, script)
-			cmd.Dir = t.TempDir()
 			for _, b := range blocksOf(t, "yaml", "cmd/drossel/docs/"+page) {
 				if err := os.WriteFile(filepath.Join(cmd.Dir, "limits.yaml"), []byte(b.text), 0o644); err != nil {
 					t.Fatal(err)
