@@ -66,7 +66,12 @@ func (l *customerLedger) check(d *daemon, customers []int, checkOnly bool) (deci
 			checks[i]["key"] = fmt.Sprint("u", c)
 		}
 	}
-	var out struct{ Results []struct{ Decision answer } }
+	var out struct {
+		Results []struct {
+			Decision answer
+			Error    object
+		}
+	}
 	status, err := l.client.post(l.t.Context(), "http://"+d.http+"/v1/check_batch", object{"checks": checks}, &out)
 	if err != nil || len(out.Results) != len(checks) {
 		l.t.Errorf("%s answers a batch with status %d and %d results: %v", d.name, status, len(out.Results), err)
@@ -74,7 +79,7 @@ func (l *customerLedger) check(d *daemon, customers []int, checkOnly bool) (deci
 	}
 	for i, r := range out.Results {
 		if !r.Decision.Allowed && !r.Decision.Degraded {
-			l.t.Errorf("%s rejects customer %d: %+v", d.name, customers[i], r.Decision)
+			l.t.Errorf("%s rejects customer %d: %+v %v", d.name, customers[i], r.Decision, r.Error)
 			return nil
 		}
 		decisions = append(decisions, r.Decision)
