@@ -127,7 +127,7 @@ func TestReservationsAreWrapped(t *testing.T) {
 	}
 	book := new(access.Book).With(records)
 	guard := access.New(access.Config{Now: time.Now, Book: func() *access.Book { return book }, Logger: logger})
-	ls := &listeners{counts: metrics.Doors{door.HTTP: new(door.Counts)}, shares: newShares(0, logger)}
+	ls := &listeners{counts: metrics.Doors{door.HTTP: new(door.Counts)}, shares: newShares(0, 0, logger)}
 	l := &stubReservations{made: policy.Reservation{Decision: policy.Decision{Allowed: true}, ID: id}}
 	if ls.reservations(door.GRPC, l, nil) != nil {
 		t.Error("a disabled API accepts reservations")

@@ -12,7 +12,7 @@ import (
 )
 
 func TestOverloadAnswerSuitsCaller(t *testing.T) {
-	ls := &listeners{shares: newShares(0, slog.New(slog.DiscardHandler))}
+	ls := &listeners{shares: newShares(0, 0, slog.New(slog.DiscardHandler))}
 	for _, c := range []struct {
 		api, agent string
 		want       codes.Code

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc/peer"
@@ -39,8 +40,8 @@ type shares struct {
 }
 
 // newShares returns the shares of a node that accepts the given number of connections. Zero selects
-// the default.
-func newShares(connections int64, log *slog.Logger) *shares {
+// the default. deadline is the value of --deadline, which tells how long HTTP callers wait.
+func newShares(connections int64, deadline time.Duration, log *slog.Logger) *shares {
 	if connections == 0 {
 		connections = maxConnections
 		if files := openFileLimit(); files > 0 { // leave a quarter for peers and files on disk
@@ -51,7 +52,7 @@ func newShares(connections int64, log *slog.Logger) *shares {
 		connections: callers.NewPool(connections),
 		checks:      callers.NewPool(maxChecks),
 		waiting:     newWaitingShares(connections),
-		overload:    shed.NewGate(log),
+		overload:    shed.NewGate(deadline, log),
 	}
 	s.clients = callers.NewGate(s.connections, log)
 	s.admin = callers.NewGate(callers.NewPool(adminConnections), log)

@@ -15,11 +15,11 @@ const (
 	// The margin exceeds the one at which a node stops waiting for an owner.
 	lateMargin = 10 * time.Millisecond
 	lateAfter  = 2 * time.Second
-	// lateWithoutDeadline replaces lateAfter for HTTP callers. The clients send few batches at once, so most of
-	// their backlog waits where this node cannot see it.
+	// lateWithoutDeadline replaces lateAfter for HTTP callers, unless the Gate's timeout is longer. The clients send
+	// few batches at once, so most of their backlog waits where this node cannot see it.
 	lateWithoutDeadline = 500 * time.Millisecond
 	// While there is a limit, an answer is also late after target, which leaves time for the rest of a
-	// caller's 300 ms. A caller that announces a longer deadline gets up to twice that.
+	// caller's 300 ms. A caller with a longer timeout gets up to twice that.
 	target = 250 * time.Millisecond
 	// tick is how often the wait for the CPU is sampled.
 	tick = 25 * time.Millisecond
@@ -28,6 +28,7 @@ const (
 // A Gate limits the checks in flight while the process is overloaded. It is safe for concurrent use.
 type Gate struct {
 	log       *slog.Logger
+	timeout   time.Duration
 	origin    time.Time
 	yield     func()
 	denied    deniedSet
@@ -42,9 +43,10 @@ type Gate struct {
 	finished, late, abandoned, refused, peak atomic.Int64 // of the current window
 }
 
-// NewGate returns a Gate, which refuses nothing unless Run is running.
-func NewGate(log *slog.Logger) *Gate {
-	return &Gate{log: log, origin: time.Now(), yield: runtime.Gosched, wake: make(chan struct{}, 1)}
+// NewGate returns a Gate, which refuses nothing unless Run is running. It assumes that callers without a deadline
+// wait at least for timeout.
+func NewGate(timeout time.Duration, log *slog.Logger) *Gate {
+	return &Gate{log: log, timeout: timeout, origin: time.Now(), yield: runtime.Gosched, wake: make(chan struct{}, 1)}
 }
 
 // Refused returns the number of calls that were refused, in whole or in part.
@@ -91,20 +93,17 @@ func (g *Gate) leave(ctx context.Context, n int, began time.Duration) {
 }
 
 func (g *Gate) isLate(ctx context.Context, began, now time.Duration) bool {
-	allowed := target
-	deadline, hasDeadline := ctx.Deadline()
-	if hasDeadline {
+	timeout := g.timeout
+	if deadline, ok := ctx.Deadline(); ok {
 		end := deadline.Sub(g.origin)
 		if end-now < lateMargin {
 			return true
 		}
-		allowed = min(max(target, (end-began)/4*3), 2*target)
+		timeout = end - began
 	}
-	if g.limit.Load() == 0 {
-		allowed = lateAfter
-		if !hasDeadline {
-			allowed = lateWithoutDeadline
-		}
+	allowed := min(max(lateWithoutDeadline, timeout), lateAfter)
+	if g.limit.Load() > 0 {
+		allowed = min(max(target, timeout/4*3), 2*target)
 	}
 	return now-began > allowed || ctx.Err() != nil
 }

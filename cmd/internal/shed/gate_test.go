@@ -18,7 +18,7 @@ var errBusy = errors.New("busy")
 
 func newAPI(set *policy.Set) API {
 	return API{
-		Gate:     NewGate(slog.New(slog.DiscardHandler)),
+		Gate:     NewGate(0, slog.New(slog.DiscardHandler)),
 		Policies: func() *policy.Set { return set },
 		Busy:     func(context.Context) error { return errBusy },
 	}
@@ -119,6 +119,40 @@ func TestNothingIsRefusedWithoutOverload(t *testing.T) {
 					t.Errorf("%d calls were refused", n)
 				}
 			})
+		})
+	}
+}
+
+// TestTimeoutOfCallersWithoutDeadline has callers that send their next batch as soon as they have an answer.
+func TestTimeoutOfCallersWithoutDeadline(t *testing.T) {
+	const batch, batchTime = 100, 50 * time.Millisecond
+	for _, c := range []struct {
+		timeout, latency time.Duration
+		refuses          bool
+	}{
+		{0, 400 * time.Millisecond, false},
+		{0, time.Second, true},
+		{100 * time.Millisecond, 400 * time.Millisecond, false},
+		{time.Second, 800 * time.Millisecond, false},
+		{time.Second, 1500 * time.Millisecond, true},
+		{5 * time.Second, 1500 * time.Millisecond, false},
+		{5 * time.Second, 3 * time.Second, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := newRig(t, highLag)
+			r.timeout = c.timeout
+			end := time.Now().Add(10 * time.Second)
+			for range c.latency / batchTime {
+				r.calls.Go(func() {
+					for time.Now().Before(end) && r.Refused() == 0 {
+						r.lim.CheckBatch(context.Background(), make([]policy.Request, batch))
+					}
+				})
+			}
+			time.Sleep(time.Until(end))
+			if n := r.Refused(); (n > 0) != c.refuses {
+				t.Errorf("timeout %v, latency %v: %d calls were refused", c.timeout, c.latency, n)
+			}
 		})
 	}
 }
