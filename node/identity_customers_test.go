@@ -266,7 +266,6 @@ func TestManyCustomers(t *testing.T) {
 		}
 		lookups(1) // starts the watch
 		cold := lookups(customers)
-		lookups(customers) // a crowded cache keeps a customer from the second check on
 		warm := lookups(customers)
 		if err := nodes[0].SetPolicies(set(t, fmt.Sprintf(text, "renamed")), Source{}); err != nil {
 			t.Fatal(err)
