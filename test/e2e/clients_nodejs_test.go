@@ -27,7 +27,7 @@ func TestNodeClient(t *testing.T) {
 		t.Parallel()
 		c, d := newClientCluster(t, 3), startDriver(t, nodeTool(t, dir, "node", "test/driver.js"))
 		c.lean = newLineCounter(t, c.nodes)
-		for _, framework := range []string{"express", "fastify", "hono", "fetch"} {
+		for _, framework := range []string{"express", "fastify", "hono", "fetch", "nestjs"} {
 			c.runMiddlewareCases(t, d, framework)
 		}
 		t.Run("batch", func(t *testing.T) { // "api" admits 3, "quick" has a queue, and "apj" does not exist

@@ -24,10 +24,11 @@ func TestPythonClient(t *testing.T) {
 		async := startDriver(t, pythonTool(t, "tests/driver.py", "async"))
 		c := newClientCluster(t, 3)
 		c.lean = newLineCounter(t, c.nodes)
-		for _, framework := range []string{"flask", "rest_framework", "rest_framework on ASGI"} {
+		for _, framework := range []string{"flask", "flask decorator", "django", "rest_framework", "rest_framework on ASGI"} {
 			c.runMiddlewareCases(t, blocking, framework)
 		}
 		c.runMiddlewareCases(t, async, "fastapi")
+		c.runMiddlewareCases(t, async, fastAPIDependency)
 		c.runClientCases(t, map[string]driver{"sync": blocking, "async": async})
 	})
 }

@@ -34,6 +34,23 @@ type middlewareCase struct {
 	Varies     bool
 	NeedsRedis bool `json:"needs_redis"`
 	NotInGo    bool `json:"not_in_go"`
+	// ReadsResponse marks a case in which the middleware acts on the headers of the app's response.
+	ReadsResponse bool `json:"reads_response"`
+}
+
+// fastAPIDependency is the one adapter that does not see the app's response.
+const fastAPIDependency = "fastapi dependency"
+
+// appliesTo reports whether the framework's adapter has the features that the case uses.
+func (tc middlewareCase) appliesTo(framework string) bool {
+	switch framework {
+	case "go":
+		return !tc.NotInGo
+	case fastAPIDependency:
+		counts := func(layer object) bool { return layer["count"] != nil }
+		return !tc.ReadsResponse && !counts(tc.Options) && !slices.ContainsFunc(tc.Inner, counts)
+	}
+	return true
 }
 
 // An appRequest is by default a GET whose header X-User has the case's key.
@@ -106,7 +123,8 @@ func (c *clientCluster) runMiddlewareCases(t *testing.T, d driver, framework str
 	}
 	for i, key := range c.newKeys(t, len(c.cases.Middleware)) {
 		var tc middlewareCase
-		if c.expand(t, c.cases.Middleware[i], key, &tc); tc.NotInGo && framework == "go" {
+		c.expand(t, c.cases.Middleware[i], key, &tc)
+		if !tc.appliesTo(framework) {
 			continue
 		}
 		t.Run(framework+"/"+tc.Name, func(t *testing.T) {

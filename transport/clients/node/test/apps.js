@@ -34,6 +34,16 @@ async function handle(header) {
   return new Response(ReadableStream.from(body()), { status: Number(header("x-status") ?? 200), headers });
 }
 
+/** Is the app's handler in Express. */
+export async function respond(request, response) {
+  const { status, headers, body } = await handle((name) => request.get(name));
+  response.status(status).set(Object.fromEntries(headers));
+  for await (const chunk of body) {
+    response.write(chunk);
+  }
+  response.end();
+}
+
 async function listening(server) {
   await once(server, "listening");
   return server;
@@ -47,14 +57,6 @@ export const apps = {
   express(drossel, options) {
     const app = express().set("env", "test"); // which logs no errors
     app.use(options((request, name) => request.get(name)).map((o) => limitExpress(drossel, o)));
-    async function respond(request, response) {
-      const { status, headers, body } = await handle((name) => request.get(name));
-      response.status(status).set(Object.fromEntries(headers));
-      for await (const chunk of body) {
-        response.write(chunk);
-      }
-      response.end();
-    }
     app.use((request, response, next) => void respond(request, response).catch(next)); // Express 4 ignores a rejection
     return listening(app.listen(0, "127.0.0.1"));
   },

@@ -89,8 +89,8 @@ const commands = {
     return { admitted: decisions.filter(({ allowed }) => allowed).length };
   },
   async serve({ framework, layers }) {
-    const { apps } = await import("./apps.js");
-    const server = await apps[framework](drossel, (header) => layers.map((layer) => limitOptionsOf(layer, header)));
+    const start = framework === "nestjs" ? (await import("./nest-app.js")).nestApp : (await import("./apps.js")).apps[framework];
+    const server = await start(drossel, (header) => layers.map((layer) => limitOptionsOf(layer, header)));
     return { url: `http://127.0.0.1:${server.address().port}` };
   },
 };

@@ -4,7 +4,6 @@ import { test } from "node:test";
 
 import { Drossel } from "drossel";
 import { limit } from "drossel/fetch";
-import { limit as nestGuard } from "drossel/nestjs";
 
 import { LEAN, mockNode, openStream } from "./mock.js";
 
@@ -29,16 +28,6 @@ test("the checks of a middleware share one timer", async (t) => {
   }
   hook.disable();
   assert.deepEqual({ lines: node.lines - before, timers }, { lines: 100, timers: 0 });
-});
-
-// It cannot run the shared cases, because Nest's exception filter writes its responses.
-test("a guard of NestJS sends lines", async (t) => {
-  const { node, drossel } = await streaming(t);
-  const request = { method: "GET", hostname: "app", originalUrl: "/items/7", headers: {}, socket: { remoteAddress: "192.0.2.1" } };
-  const http = { getRequest: () => request, getResponse: () => ({ req: request }) };
-  const guard = nestGuard(drossel, { policy: "api", key: () => "ann" });
-  assert.equal(await guard.canActivate({ getType: () => "http", switchToHttp: () => http }), true);
-  assert.deepEqual(node.calls.at(-1).fields.filter((field) => /^[kmp]/.test(field)), ["kann", "mGET", "p/items/7"]);
 });
 
 test("a line without an answer times out, and is not sent again", async (t) => {

@@ -46,6 +46,16 @@ def options_of(header, key_header=None, attribute_headers=None, count=None, **sa
     return same
 
 
+def request_header(name):
+    return lambda request: request.headers.get(name, "")
+
+
+def decorated(view, limit, drossel, layers):
+    for options in reversed(layers):
+        view = limit(drossel, **options_of(request_header, **options))(view)
+    return view
+
+
 def fastapi_app(drossel, layers):
     from fastapi import FastAPI, Request
     from fastapi.responses import StreamingResponse
@@ -57,6 +67,25 @@ def fastapi_app(drossel, layers):
     @app.api_route("/{path:path}", methods=["GET", "HEAD"])
     def index(request: Request):
         return StreamingResponse(*handle(request.headers))
+
+    return app
+
+
+def fastapi_dependency_app(drossel, layers):
+    from fastapi import Depends, FastAPI, Request, Response
+    from fastapi.responses import StreamingResponse
+
+    from drossel.fastapi import limit
+
+    app = FastAPI()
+    limits = [Depends(limit(drossel, **options_of(request_header, **options))) for options in layers]
+
+    @app.api_route("/{path:path}", methods=["GET", "HEAD"], dependencies=limits)
+    @app.get("/a", dependencies=limits)
+    def index(request: Request, response: Response):
+        body, status, headers = handle(request.headers)
+        response.headers.update(headers)
+        return StreamingResponse(body, status, response.headers)  # FastAPI adds none to a route's own response
 
     return app
 
@@ -76,6 +105,18 @@ def flask_app(drossel, layers):
     return app
 
 
+def flask_decorator_app(drossel, layers):
+    from flask import Flask, Response, request
+
+    from drossel.flask import limit
+
+    app = Flask(__name__)
+    index = decorated(lambda path="": Response(*handle(request.headers)), limit, drossel, layers)
+    for rule in ("/", "/a", "/<path:path>"):
+        app.get(rule)(index)
+    return app
+
+
 def set_up_django():
     import django
     from django.conf import settings
@@ -86,8 +127,23 @@ def set_up_django():
         django.setup()
 
 
-def route_django(drossel, layers, is_async):
+def route_django(drossel, layers):
     """Replaces the view of the one Django project that a process can have."""
+    set_up_django()
+    from django.http import StreamingHttpResponse
+    from django.urls import re_path
+
+    from drossel.django import limit
+
+    def index(request):
+        body, status, headers = handle(request.headers)
+        return StreamingHttpResponse(body, status=status, headers=headers)
+
+    urlpatterns[:] = [re_path("", decorated(index, limit, drossel, layers))]
+
+
+def route_rest_framework(drossel, layers, is_async):
+    """Is `route_django` with throttles."""
     set_up_django()
     from django.http import StreamingHttpResponse
     from django.urls import re_path
@@ -96,9 +152,6 @@ def route_django(drossel, layers, is_async):
     from rest_framework.views import APIView
 
     from drossel.rest_framework import throttle
-
-    def header(name):
-        return lambda request: request.headers.get(name, "")
 
     async def in_threads(chunks):
         while chunk := await asyncio.to_thread(next, chunks, None):
@@ -112,7 +165,7 @@ def route_django(drossel, layers, is_async):
 
     class Index(APIView):
         renderer_classes = (Text,)
-        throttle_classes = tuple(throttle(drossel, **options_of(header, **options)) for options in layers)
+        throttle_classes = tuple(throttle(drossel, **options_of(request_header, **options)) for options in layers)
 
         def get(self, request):
             body, status, headers = handle(request.headers)
@@ -144,16 +197,25 @@ async def serve(drossel, framework, layers):
     match framework:
         case "fastapi":
             port = serve_asgi(fastapi_app(drossel, layers))
+        case "fastapi dependency":
+            port = serve_asgi(fastapi_dependency_app(drossel, layers))
         case "flask":
             port = serve_wsgi(flask_app(drossel, layers))
+        case "flask decorator":
+            port = serve_wsgi(flask_decorator_app(drossel, layers))
+        case "django":
+            from django.core.handlers.wsgi import WSGIHandler
+
+            route_django(drossel, layers)
+            port = serve_wsgi(WSGIHandler())
         case "rest_framework":
             from django.core.handlers.wsgi import WSGIHandler
 
-            route_django(drossel, layers, is_async=False)
+            route_rest_framework(drossel, layers, is_async=False)
             port = serve_wsgi(WSGIHandler())
         case "rest_framework on ASGI":
             from django.core.handlers.asgi import ASGIHandler
 
-            route_django(drossel, layers, is_async=True)
+            route_rest_framework(drossel, layers, is_async=True)
             port = serve_asgi(ASGIHandler())
     return f"http://127.0.0.1:{port}"

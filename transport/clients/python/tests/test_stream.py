@@ -3,13 +3,10 @@
 import asyncio
 from urllib.parse import quote
 
-import httpx
 import pytest
 from conftest import ALLOWED, LEAN, STALL, open_stream
-from fastapi import Depends, FastAPI
 
 from drossel import AsyncDrossel, _cluster
-from drossel.fastapi import limit
 
 
 def test_the_checks_of_an_event_loop_share_one_timer(node, monkeypatch):
@@ -86,23 +83,5 @@ def test_a_forwarded_key_goes_to_its_owner_one_check_at_a_time(new_node):
         await client.check("api", key=owner.name)
         await asyncio.gather(*(client.check("api", key=key) for key in [*[owner.name] * 3, "warm"]))
         assert (len(owner.lines), len(first.lines) - before) == (3, 3)
-
-    asyncio.run(main())
-
-
-def test_a_dependency_of_fastapi_sends_lines(node):
-    """It cannot run the shared cases, because it does not see the response."""
-    node.offer = LEAN
-    node.answers["/v1/check"] = lambda _: {"allowed": True, "http": {"headers": {"X-RateLimit-Remaining": "4"}}}
-    app = FastAPI()
-    dependency = limit(AsyncDrossel(node.url, timeout=600), policy="api", key=lambda _: "ann")
-    app.get("/items/{id}", dependencies=[Depends(dependency)])(lambda: "ok")
-
-    async def main():
-        client = httpx.AsyncClient(transport=httpx.ASGITransport(app))
-        while not node.lines:
-            response = await client.get("http://app/items/7")
-        assert response.headers["X-RateLimit-Remaining"] == "4"
-        assert {"kann", "mGET", "p/items/7", "/items/{id}"} <= set(node.lines[0])
 
     asyncio.run(main())
