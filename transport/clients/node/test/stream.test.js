@@ -1,10 +1,12 @@
 import assert from "node:assert/strict";
 import { createHook } from "node:async_hooks";
+import { Socket } from "node:net";
 import { test } from "node:test";
 
 import { Drossel } from "drossel";
 import { limit } from "drossel/fetch";
 
+import { LineStream } from "../dist/stream.js";
 import { LEAN, mockNode, openStream } from "./mock.js";
 
 const ALLOWED = { allowed: true, node: "n1", http: { headers: {} } };
@@ -56,6 +58,16 @@ test("the form of a middleware follows its functions", async (t) => {
     const { policy, cost, costs, check_only: checkOnly } = node.calls.at(-1);
     assert.deepEqual(JSON.parse(JSON.stringify({ policy, cost, costs, checkOnly })), options);
   }
+});
+
+test("the response to the upgrade may arrive line by line", () => {
+  const socket = new Socket();
+  const stream = new LineStream(() => socket, "", { timeoutMs: 30_000 });
+  for (const line of ["HTTP/1.1 101 Switching Protocols", LEAN, "Drossel-Node: n1", ""]) {
+    socket.emit("data", Buffer.from(`${line}\r\n`));
+  }
+  assert.deepEqual([stream.state, stream.name], ["open", "n1"]);
+  stream.close();
 });
 
 test("a node without lean lines gets requests", async (t) => {
