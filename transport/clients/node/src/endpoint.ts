@@ -16,6 +16,8 @@ export interface Node {
   skipUntil: number;
   failedAt: number;
   answeredAt: number;
+  /** When it last decided a check that another node had forwarded. */
+  decidedAt: number;
   refusesStreamsUntil: number;
   health: Health;
   /** The liveness probe in progress, which all waiting calls share. */
@@ -68,7 +70,7 @@ export class Endpoint {
   #node(address?: string): Node {
     const url = address ? `${this.#url} (${address})` : this.#url;
     const transport = this.#connect(address);
-    const times = { skipUntil: 0, failedAt: -Infinity, answeredAt: -Infinity, refusesStreamsUntil: 0 };
+    const times = { skipUntil: 0, failedAt: -Infinity, answeredAt: -Infinity, decidedAt: -Infinity, refusesStreamsUntil: 0 };
     return { url, transport, health: new Health(), ...times };
   }
 }

@@ -79,25 +79,63 @@ test("a node without lean lines gets requests", async (t) => {
   assert.deepEqual([node.upgrades, node.lines], [1, 0]);
 });
 
-test("a forwarded key goes to its owner, one check at a time", async (t) => {
-  const clock = { now: 1 };
-  t.mock.method(performance, "now", () => clock.now);
-  const nodes = await Promise.all(["n1", "nö 2"].map(async (name) => {
-    const node = await mockNode(t, ({ key }) => ({ allowed: true, decided_by: "owner", node: key === "warm" ? name : key }));
+/**
+ * Starts three nodes, and a client that has learned the owner of a key. Each node decides the key "warm" itself. Other
+ * keys are names of their owners, and are answered once `cluster.gate` resolves.
+ */
+async function routing(t) {
+  const cluster = { now: 1, gate: undefined };
+  t.mock.method(performance, "now", () => cluster.now);
+  const nodes = await Promise.all(["n1", "nö 2", "n3"].map(async (name) => {
+    const node = await mockNode(t, async ({ key }) => {
+      await (key !== "warm" && cluster.gate);
+      return { allowed: true, decided_by: "owner", node: key === "warm" ? name : key };
+    });
     return Object.assign(node, { name, offer: `${LEAN}\r\nDrossel-Node: ${encodeURIComponent(name)}` });
   }));
-  const drossel = new Drossel({ urls: nodes.map(({ url }) => url), timeoutMs: 600_000 });
+  const drossel = new Drossel({ urls: nodes.map(({ url }) => url), timeoutMs: 90_000 });
   t.after(() => drossel.close());
-  await openStream(drossel, { get lines() { return nodes[0].lines + nodes[1].lines; } });
-  const [main, owner] = nodes.toSorted((a, b) => b.lines - a.lines);
-  const check = () => drossel.check("api", { key: owner.name });
+  await openStream(drossel, { get lines() { return nodes.reduce((sum, { lines }) => sum + lines, 0); } });
+  const [main, owner, third] = nodes.toSorted((a, b) => b.lines - a.lines);
+  const check = (key = owner.name) => drossel.check("api", { key });
   await check();
-  clock.now += 1000;
+  cluster.now += 1000;
   while (owner.lines === 0) {
     await check();
   }
-  const before = main.lines;
-  await check();
-  await Promise.all([check(), check(), check(), drossel.check("api", { key: "warm" })]);
-  assert.deepEqual([owner.lines, main.lines - before], [3, 3]);
+  /** Returns how many checks the main node, the owner and the third node receive during `work`. */
+  async function count(work) {
+    const before = [main, owner, third].map(({ calls }) => calls.length);
+    await work();
+    return [main, owner, third].map(({ calls }, i) => calls.length - before[i]);
+  }
+  return { cluster, check, count };
+}
+
+test("a forwarded key goes to its owner, one check at a time", async (t) => {
+  const { check, count } = await routing(t);
+  assert.deepEqual(await count(check), [0, 1, 0]);
+  assert.deepEqual(await count(() => Promise.all([check(), check(), check(), check("warm")])), [3, 1, 0]);
+});
+
+test("an owner that has not decided lately gets no check, until it has decided a forwarded one", async (t) => {
+  const { cluster, check, count } = await routing(t);
+  cluster.now += 31_000;
+  assert.deepEqual([await count(check), await count(check)], [[1, 0, 0], [0, 1, 0]]);
+});
+
+test("while the main node waits for a stalled owner, requests avoid both", async (t) => {
+  const { cluster, check, count } = await routing(t);
+  const { promise, resolve } = Promise.withResolvers();
+  cluster.gate = promise;
+  const received = await count(async () => {
+    const stalled = [check(), check()];
+    cluster.now += 10_000;
+    for (let i = 0; i < 4; i++) {
+      await check("warm");
+    }
+    resolve();
+    await Promise.all(stalled);
+  });
+  assert.deepEqual(received, [1, 1, 4]);
 });

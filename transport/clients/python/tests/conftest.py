@@ -10,10 +10,11 @@ import threading
 from collections import defaultdict
 from contextlib import ExitStack, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from types import SimpleNamespace
 
 import pytest
 
-from drossel import AsyncDrossel, Drossel
+from drossel import AsyncDrossel, Drossel, _cluster, _core, _dispatch, _nodes, _stream, _streams
 from drossel.testing import fake
 
 PATIENCE = 30  # seconds after which a test gives up
@@ -136,6 +137,14 @@ def open_stream(client, node):
 
 def error(status, code, **fields):
     return status, {"error": {"code": code, "message": code, **fields}}
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    clock = SimpleNamespace(now=1.0, monotonic=lambda: clock.now)
+    for module in (_cluster, _core, _dispatch, _nodes, _stream, _streams):
+        monkeypatch.setattr(module, "time", clock)
+    return clock
 
 
 @pytest.fixture

@@ -5,27 +5,18 @@ import json
 import socket
 from contextlib import suppress
 from pathlib import Path
-from types import SimpleNamespace
 
 import flask
 import pytest
 from conftest import ALLOWED, LEAN, PATIENCE, error, open_stream
 
-from drossel import AsyncDrossel, Drossel, DrosselError, _batch, _cluster, _core, _dispatch, _nodes, _stream, _streams
+from drossel import AsyncDrossel, Drossel, DrosselError, _batch, _cluster
 from drossel._runtime import Threads, run
 from drossel.flask import limit
 
 SHARED = json.loads((Path(__file__).parents[2] / "outages.json").read_bytes())
 BUSY = error(503, "unavailable", reason="overloaded")
 ANSWERS = {**SHARED["answers"], "busy": BUSY, "down": error(503, "unavailable")}
-
-
-@pytest.fixture
-def clock(monkeypatch):
-    clock = SimpleNamespace(now=1.0, monotonic=lambda: clock.now)
-    for module in (_cluster, _core, _dispatch, _nodes, _stream, _streams):
-        monkeypatch.setattr(module, "time", clock)
-    return clock
 
 
 def reserve(client, policy, options):

@@ -1,10 +1,12 @@
 """Checks as lean lines. test/e2e runs the shared cases over the streams of real daemons."""
 
 import asyncio
+import threading
+from functools import partial
 from urllib.parse import quote
 
 import pytest
-from conftest import ALLOWED, LEAN, STALL, open_stream
+from conftest import ALLOWED, LEAN, PATIENCE, STALL, open_stream
 
 from drossel import AsyncDrossel, _cluster
 
@@ -60,28 +62,79 @@ def test_a_node_without_lean_lines_gets_requests(node, new_client):
     assert (node.upgrades, node.lines) == (1, [])
 
 
-def test_a_forwarded_key_goes_to_its_owner_one_check_at_a_time(new_node):
-    nodes = [new_node(), new_node()]
-    times = {"reset_after": "0s", "window": "0s"}
-    answer = {"allowed": True, "limit": 1, "remaining": 1, "policy": "", "limit_name": "", "unit": "", **times}
-    for node, name in zip(nodes, ["n1", "nö 2"], strict=True):
-        node.name, node.offer = name, f"{LEAN}\r\nDrossel-Node: {quote(name)}"
-        node.answers["/v1/check"] = lambda body, name=name: {
-            **answer,
-            "decided_by": "owner",
-            "node": name if body["key"] == "warm" else body["key"],
-        }
+class Routing:
+    """Three nodes and their client. Each node decides the key "warm" itself.
+
+    Other keys are names of their owners, and are answered while `gate` is set.
+    """
+
+    def __init__(self, new_node):
+        self.gate = threading.Event()
+        self.gate.set()
+        self.nodes = [new_node() for _ in range(3)]
+        for node, name in zip(self.nodes, ["n1", "nö 2", "n3"], strict=True):
+            node.name, node.offer = name, f"{LEAN}\r\nDrossel-Node: {quote(name)}"
+            node.answers["/v1/check"] = partial(self.answer, name)
+        self.client = AsyncDrossel([node.url for node in self.nodes], timeout=90)
+
+    def answer(self, name, body):
+        if body["key"] != "warm":
+            self.gate.wait(PATIENCE)
+            name = body["key"]
+        answer = {"allowed": True, "limit": 1, "remaining": 1, "reset_after": "0s", "window": "0s"}
+        return {**answer, "policy": "", "limit_name": "", "unit": "", "decided_by": "owner", "node": name}
+
+    async def learn_owner(self):
+        """Orders the nodes: the main one, the owner of the default key, and the third."""
+        while not any(node.lines for node in self.nodes):
+            await self.check("warm")
+        self.nodes.sort(key=lambda node: -len(node.lines))
+        while not self.nodes[1].lines:
+            await self.check()
+
+    def check(self, key=None):
+        return self.client.check("api", key=key or self.nodes[1].name)
+
+    async def count(self, *work):
+        """Returns how many checks each node receives during the work."""
+        before = [len(node.calls) for node in self.nodes]
+        await asyncio.gather(*work)
+        return [len(node.calls) - n for node, n in zip(self.nodes, before, strict=True)]
+
+
+@pytest.fixture
+def routing(new_node, clock):
+    return Routing(new_node)
+
+
+def test_a_forwarded_key_goes_to_its_owner_one_check_at_a_time(routing):
+    async def main():
+        await routing.learn_owner()
+        assert await routing.count(routing.check()) == [0, 1, 0]
+        assert await routing.count(*map(routing.check, [None, None, None, "warm"])) == [3, 1, 0]
+
+    asyncio.run(main())
+
+
+def test_an_owner_that_has_not_decided_lately_gets_no_check_until_it_has_decided_a_forwarded_one(routing, clock):
+    async def main():
+        await routing.learn_owner()
+        clock.now += 31
+        assert [await routing.count(routing.check()) for _ in range(2)] == [[1, 0, 0], [0, 1, 0]]
+
+    asyncio.run(main())
+
+
+def test_requests_avoid_a_stalled_owner_and_the_main_node_that_waits_for_it(routing, clock):
+    async def check_meanwhile():
+        clock.now += 10
+        for _ in range(4):
+            await routing.check("warm")
+        routing.gate.set()
 
     async def main():
-        client = AsyncDrossel([node.url for node in nodes], timeout=600)
-        while not any(node.lines for node in nodes):
-            await client.check("api", key="warm")
-        owner, first = sorted(nodes, key=lambda node: len(node.lines))
-        while not owner.lines:
-            await client.check("api", key=owner.name)
-        before = len(first.lines)
-        await client.check("api", key=owner.name)
-        await asyncio.gather(*(client.check("api", key=key) for key in [*[owner.name] * 3, "warm"]))
-        assert (len(owner.lines), len(first.lines) - before) == (3, 3)
+        await routing.learn_owner()
+        routing.gate.clear()
+        assert await routing.count(routing.check(), routing.check(), check_meanwhile()) == [1, 1, 4]
 
     asyncio.run(main())

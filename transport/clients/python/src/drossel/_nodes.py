@@ -30,6 +30,7 @@ class Node:
     address: Address | None  # None stands for the nodes of a name that is not resolved yet
     skip_until: float = 0  # when to try a failed node again, or 0 if it has not failed
     answered_at: float = -math.inf
+    decided_at: float = -math.inf  # when it last decided a check that another node had forwarded
     silent_at: float = -math.inf  # the end of the latest attempt during which it answered nobody
     hangs: bool = False  # that attempt timed out
     probed_at: float = -math.inf  # when the latest probe started, which all waiting calls share

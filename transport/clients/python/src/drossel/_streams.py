@@ -21,6 +21,12 @@ REOPEN = 1.0
 REBALANCE = 150.0
 """The main stream is replaced after one to two times this, so that new and restarted nodes get their share."""
 
+ACTIVE = 1 / 3
+"""The part of a timeout for which an owner gets checks after it has last decided one.
+
+If it has stalled since, its keys have no new owner yet, so a forwarded check would not be decided either.
+"""
+
 # These bound the memory for the owners of subjects.
 MAX_OWNERS = 20_000
 MAX_SUBJECT = 256
@@ -39,12 +45,14 @@ class Streams:
         nodes: Callable[[], list[Node]],
         connect: Callable[[Node], Awaitable[tuple[Connection, str] | None]],
         new_timer: Callable[[Node, float], Timer],
+        timeout: float,
     ) -> None:
         """`connect` also returns the name of the node."""
         self._runtime = runtime
         self._nodes = nodes
         self._connect = connect
         self._new_timer = new_timer
+        self._active_for = ACTIVE * timeout
         self._main: OpenStream | None = None
         self._others: dict[Node, Stream] = {}
         # The stream to the node that has last decided each subject. Any node can, so a wrong entry only costs a hop.
@@ -61,21 +69,26 @@ class Streams:
         # An owner gets one check at a time. So one that stalls delays no more, and a hot key stays spread over nodes.
         if owner := self._owners.get(subject):
             node, stream = owner
-            if stream.waiting_since == math.inf and stream.has_room(now) and node.may_stream(now):
+            is_active = now - node.answered_at < self._active_for or now - node.decided_at < self._active_for
+            if is_active and stream.waiting_since == math.inf and stream.has_room(now) and node.may_stream(now):
                 if node in node.endpoint.nodes:
                     return owner
                 stream.retire()
         return main
 
+    def open_streams(self) -> list[OpenStream]:
+        return [each for each in (self._main, *self._others.copy().items()) if each and each[1].is_open]
+
     def note_owner(self, subject: str, name: str, now: float) -> None:
         """Notes that a check was forwarded to the node with this name."""
         if len(self._owners) >= MAX_OWNERS:
             self._owners.clear()
-        streams = [each for each in (self._main, *self._others.copy().items()) if each and each[1].is_open]
+        streams = self.open_streams()
         for node, stream in streams:
             if stream.name == name:
                 if len(subject) <= MAX_SUBJECT:
                     self._owners[subject] = node, stream
+                    node.decided_at = now
                 return
         if now - self._others_reviewed_at >= REOPEN:
             self._others_reviewed_at = now
