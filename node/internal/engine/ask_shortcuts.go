@@ -114,7 +114,7 @@ func (s *Shortcuts) startFlooded(a *attempt, now bucket.Instant, start func(*leg
 	}
 	for i := range a.legs {
 		l := &a.legs[i]
-		isOptional := l.Plan.RepeatsDenials || l.part == rules.InFlight
+		isOptional := !l.conditional && (l.Plan.RepeatsDenials || l.part == rules.InFlight)
 		// Skipping a leg saves a message only if another node owns it. A charge is due even so.
 		if l.isUnasked() && isOptional && !l.isCharge() && !s.cl.View().Owns(l.Partition) {
 			l.hold = nil

@@ -105,7 +105,8 @@ func (r *legRoom) recycle(ls legs) {
 
 // mayOutliveCheck reports whether another goroutine may still refer to a decided leg.
 func (l *leg) mayOutliveCheck() bool {
-	return l.Plan.IsStrict() || l.Plan.Queues || l.ban.plan != nil || l.booking != nil
+	mayHaveProbes := l.ban.plan != nil && !(l.conditional && l.d.Allowed)
+	return l.Plan.IsStrict() || l.queued || mayHaveProbes || l.booking != nil
 }
 
 // An outcome is the result of all legs together.
@@ -131,6 +132,15 @@ func (ls legs) isAlone() bool { return len(ls) == 1 && !ls[0].shadow && !ls[0].h
 
 // isSimple reports whether checkKey can decide the legs.
 func (ls legs) isSimple() bool { return ls.isAlone() && ls[0].ban.plan == nil }
+
+func (l *leg) isDeclined() bool { return l.declined }
+
+// dropConditions makes the legs ask unconditionally from now on.
+func (ls legs) dropConditions() {
+	for i := range ls {
+		ls[i].conditional, ls[i].declined = false, false
+	}
+}
 
 func (l *leg) admits() bool { return l.err == nil && l.d.Allowed }
 

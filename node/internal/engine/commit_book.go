@@ -118,6 +118,7 @@ func (l *leg) prepareBooking(op booking.Request, number uint64, cl *cluster.Clus
 	l.state = keyOpen
 	l.started = false
 	l.unwatched = false
+	l.declined = false
 	l.until = 0
 	// The owner must see three kinds of booking: a request with an ID, which may be repeated at another
 	// node; an open attempt, which keeps a ban from starting; and a surplus, which it must be able to refund.

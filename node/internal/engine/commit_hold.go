@@ -239,7 +239,7 @@ func (e *Engine) holdAtOwners(ctx context.Context, a *attempt, round uint8, now 
 func (a *attempt) takeIfLast(last *leg, now bucket.Instant) {
 	// The answer of a leg in shadow mode does not decide the request, a hold tells a queue that its turn
 	// was used (see useTurn), and a gate that has yet to answer may deny the request.
-	if last.hold == nil || last.shadow || last.Plan.Queues || a.isGroup || a.gate.beside {
+	if last.hold == nil || last.shadow || last.turn != 0 || a.isGroup || a.gate.beside {
 		return
 	}
 	for i := range a.legs {
@@ -270,6 +270,7 @@ func (e *Engine) prepareHold(a *attempt, i int, number uint64, left time.Duratio
 	l.state = keyOpen
 	l.started = false
 	l.unwatched = false
+	l.declined = false
 	if l.round > 0 || (l.onlyRedis && !(l.Plan.After && l.op == opLook)) { // an earlier attempt may only have looked
 		l.op = operationOf(&l.req)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/booking"
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/engine/bans"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
 )
@@ -139,7 +140,37 @@ type banLook struct {
 	expected bool // the latest answer that this node has for some key is a ban
 }
 
-// startLook asks for each leg's ban, and does not wait.
+// skipLook makes the legs that may be banned conditional, unless one of them needs a look.
+func (g *banGate) skipLook(ls legs, terms *bookingTerms) {
+	if len(ls) == 1 { // a key that declines consumes nothing, even for a settled check
+		terms = &bookingTerms{}
+	}
+	if !g.e.cl.Finalized(cluster.Version8) || !ls.canBeUndone(terms) {
+		return
+	}
+	now := g.e.cl.Now()
+	for i := range ls {
+		l := &ls[i]
+		l.conditional = l.mayBeBanned()
+		needsLook := l.conditional && (l.shadow || g.cache.NeedsLook(bans.ID(l.ID), now, l.decidesLocally()))
+		// A cached denial spares the other keys everything but their looks.
+		if needsLook || len(ls) > 1 && g.e.Shortcuts.Denials.IsFlooded(l.ID, now) {
+			ls.dropConditions()
+			return
+		}
+	}
+}
+
+// learnUnbanned caches the answers of the conditional legs, which reveals the keys that become busy.
+func (g *banGate) learnUnbanned(ls legs, asked bucket.Instant) {
+	for i := range ls {
+		if l := &ls[i]; l.conditional && l.by == rules.ByPeer {
+			g.cache.Learn(bans.ID(l.ID), asked, 0, l.decidesLocally())
+		}
+	}
+}
+
+// startLook asks for the ban of each leg that is not conditional, and does not wait.
 func (g *banGate) startLook(ctx context.Context, ls legs) (look banLook) {
 	look.asked = g.e.cl.Now()
 	for i := range ls {
@@ -150,12 +181,14 @@ func (g *banGate) startLook(ctx context.Context, ls legs) (look banLook) {
 		if id := bans.ID(l.ID); !g.isLocal(l) {
 			left, ok := g.cache.Recent(id, look.asked, l.decidesLocally())
 			look.expected = look.expected || left > 0
-			if ok {
+			if ok && !l.conditional {
 				l.ban.left = left
 				continue
 			}
 		}
-		look.probes = append(look.probes, l.banProbe(opLook))
+		if !l.conditional {
+			look.probes = append(look.probes, l.banProbe(opLook))
+		}
 	}
 	g.start(ctx, look.probes)
 	for i := range look.probes {

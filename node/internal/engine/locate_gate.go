@@ -12,6 +12,9 @@ import (
 // The answer is nearly always no. So the limits are asked at the same time, and stage 6 commits only
 // if the gate is open. A request waits for the gate first if this node expects it to be closed, or
 // if its effect could not be undone exactly.
+//
+// Where it can, a request does not look at its bans at all, but asks its keys conditionally: an owner
+// declines if the key is banned. Only then does the request start again, with a look.
 type gate struct {
 	bans *banGate
 	look banLook
@@ -37,7 +40,9 @@ func (a *attempt) passesGate(ctx context.Context) bool {
 
 // mayCommit is passesGate for stage 6. Unless the legs are asked concurrently with the gate, they have
 // passed it already.
-func (a *attempt) mayCommit(ctx context.Context) bool { return !a.gate.beside || a.passesGate(ctx) }
+func (a *attempt) mayCommit(ctx context.Context) bool {
+	return !a.legs.any((*leg).isDeclined) && (!a.gate.beside || a.passesGate(ctx))
+}
 
 // canBeUndone reports whether an attempt that is not committed leaves no trace. Redis, a charge and a
 // settled check consume at once, and a place in a queue delays others.
@@ -55,8 +60,16 @@ func (g *banGate) decide(
 ) (out outcome, err error) {
 	ls := a.legs
 	ls.deferCounting()
+	wasDeclined := ls.any((*leg).isDeclined)
+	if wasDeclined {
+		ls.dropConditions()
+		ls.forgetAnswers()
+	}
 	asked := false
 	if pending := a.hasPending(); pending || ls.any((*leg).mayBeBanned) {
+		if !wasDeclined {
+			g.skipLook(ls, terms)
+		}
 		a.gate = gate{bans: g, look: g.startLook(ctx, ls)}
 		gt := &a.gate
 		savesRoundTrip := gt.look.pending || pending
@@ -80,7 +93,11 @@ func (g *banGate) decide(
 	if !asked {
 		out, err = ask()
 	}
+	if err == nil && ls.any((*leg).isDeclined) {
+		return g.decide(ctx, a, terms, est, ask)
+	}
 	if err == nil {
+		g.learnUnbanned(ls, a.gate.look.asked)
 		g.impose(ctx, ls)
 		ls.count(out.admitted)
 	}
@@ -94,11 +111,16 @@ func (a *attempt) askBesideGate(ctx context.Context, ask func() (outcome, error)
 	out, err := ask()
 	a.gate.beside = false
 	if !a.passesGate(ctx) {
-		for i := range a.legs {
-			l := &a.legs[i]
-			l.hold, l.booking = nil, nil
-			l.err = nil
-		}
+		a.legs.forgetAnswers()
 	}
 	return out, err
+}
+
+// forgetAnswers prepares the legs of an attempt that was not committed to be asked again.
+func (ls legs) forgetAnswers() {
+	for i := range ls {
+		l := &ls[i]
+		l.hold, l.booking = nil, nil
+		l.err = nil
+	}
 }

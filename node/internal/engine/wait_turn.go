@@ -9,6 +9,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/engine/queues"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
 	"github.com/drossel-dev/drossel/transport/peer/protocol"
@@ -48,7 +49,7 @@ func (l *leg) useTurn() uint64 {
 // takeTurn waits for a turn, if one is needed. If it reports false, the leg has the denial.
 func (w *wait) takeTurn(ctx context.Context, q *waiter) (ok bool, err error) {
 	if !q.Plan.Protects {
-		if w.Queues.Uncontended(q.ID, w.cl.Elapsed()) && !w.mayReachReserve(q) {
+		if q.conditional || w.isUncontended(q) {
 			return true, nil
 		}
 		if err := w.applyAnyOverride(ctx, q.leg); err != nil || q.unlimited {
@@ -64,6 +65,7 @@ func (w *wait) takeTurn(ctx context.Context, q *waiter) (ok bool, err error) {
 	if l, watch := q.leg, &w.waiting; !l.shadow && !l.Plan.Protects {
 		r.Outdated = func() bool { return watch.isOutdated(ctx, l) }
 	}
+	q.queued = true
 	turn, answered, err := w.Queues.Wait(ctx, r, w.since, q.deadline)
 	// An ordinary round trip to the owner does not count as waiting.
 	if took := w.cl.Elapsed() - begun; turn.Queued || !answered && took > w.cl.Deadline {
@@ -77,7 +79,6 @@ func (w *wait) takeTurn(ctx context.Context, q *waiter) (ok bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	q.queued = true
 	q.crowded = turn.Crowded
 	q.unanswered = !answered
 	if turn.Verdict == protocol.TurnGiven {
@@ -87,6 +88,53 @@ func (w *wait) takeTurn(ctx context.Context, q *waiter) (ok bool, err error) {
 		w.describeTurn(q, &turn)
 	}
 	return turn.Verdict != protocol.TurnRefused || q.shadow, nil
+}
+
+// isUncontended reports whether a waiter needs no turn, because its key has just had plenty left.
+func (w *wait) isUncontended(q *waiter) bool {
+	return !q.Plan.Protects && w.Queues.Uncontended(q.ID, w.cl.Elapsed()) && !w.mayReachReserve(q)
+}
+
+// skipQueues makes the waiters conditional, if none is expected to need its queue. Where a key has no
+// queue, a new one would grant exactly what the limits admit.
+func (w *wait) skipQueues() {
+	if !w.cl.Finalized(cluster.Version8) {
+		return
+	}
+	for i := range w.waiters {
+		q := &w.waiters[i]
+		q.mayQueueUntil = q.deadline
+		if q.conditional = !w.isUncontended(q); q.conditional && w.needsQueue(q) {
+			w.legs.dropConditions()
+			return
+		}
+	}
+}
+
+// needsQueue reports whether a waiter has to ask for a turn, even if nobody else waits.
+func (w *wait) needsQueue(q *waiter) bool {
+	if q.Plan.Protects || q.Plan.IsStrict() || q.shadow || w.Queues.Contended(q.ID, w.cl.Elapsed()) {
+		return true
+	}
+	if standing := q.Plan.Policy.Standing(&q.req); standing.Shared && standing.KeepBack > 0 {
+		return true
+	}
+	// Only in the queue does a request wait for a takeover.
+	v := w.cl.View()
+	link := v.Link(q.Partition)
+	return !v.Owns(q.Partition) && (link == nil || !link.IsUp())
+}
+
+// endSkipping undoes skipQueues, and reports whether a key has turned out to need its queue.
+func (w *wait) endSkipping() (mustQueue bool) {
+	for i := range w.waiters {
+		if q := &w.waiters[i]; q.conditional && !q.d.Allowed {
+			w.Queues.SetContended(q.ID, w.cl.Elapsed())
+			mustQueue = true
+		}
+	}
+	w.legs.dropConditions()
+	return mustQueue
 }
 
 // cost returns what the request costs one limit of a key. A group may have the same key more than once.

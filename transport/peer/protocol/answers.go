@@ -48,6 +48,9 @@ type Answer struct {
 	// Offer invites the sender to request a lease. Offer and Deny are sent only if Status is
 	// Decided.
 	Offer bool
+	// Declined means that nothing was done, because the key of a Conditional check has a queue or a
+	// ban. Status is then Decided, and Decision is zero.
+	Declined bool
 	// Decision is valid if Status is Decided.
 	Decision bucket.Decision
 	// Deny is a deny lease. Its For is at most an hour and its Cost is 0 to bucket.MaxTokens. It is
@@ -86,6 +89,7 @@ const (
 	flagHeld     byte = 1 << 7
 	flagAmounts  byte = 1 << 7    // set in the byte that holds Which, not in the flags
 	pauseFlags   byte = 3 << 5    // likewise
+	flagDeclined byte = 1 << 4    // likewise
 	flagBooked        = flagOffer // with the status Aliased: amounts follow
 	maxNameBytes      = 255
 )
@@ -121,10 +125,14 @@ func AppendAnswers(b []byte, f *AnswersFrame) []byte {
 			b = appendBytes(b, a.By)
 		}
 		if a.Status == Decided {
+			which := a.Which
+			if a.Declined {
+				which |= flagDeclined
+			}
 			if a.Cells == "" {
-				b = append(b, a.Which)
+				b = append(b, which)
 			} else {
-				b = appendCosts(append(b, a.Which|flagAmounts), booking.Amounts(a.Cells).List())
+				b = appendCosts(append(b, which|flagAmounts), booking.Amounts(a.Cells).List())
 			}
 			b = binary.AppendUvarint(b, uint64(a.Decision.Remaining))
 			b = binary.AppendUvarint(b, uint64(a.Decision.RetryAfter))
@@ -164,6 +172,8 @@ func DecodeAnswers(frame []byte, f *AnswersFrame) error {
 			if a.Which, a.Offer = r.Byte(), flags&flagOffer != 0; a.Which&flagAmounts != 0 {
 				a.Which, a.Cells = a.Which&^flagAmounts, string(r.amounts())
 			}
+			a.Declined = a.Which&flagDeclined != 0
+			a.Which &^= flagDeclined
 			a.Decision = bucket.Decision{
 				Allowed:    flags&flagAllowed != 0,
 				Remaining:  r.Int63(),
@@ -186,8 +196,8 @@ func DecodeAnswers(frame []byte, f *AnswersFrame) error {
 		if a.Status == Applied {
 			a.Cells = string(r.Field(cell.MaxBytes))
 		}
-		if a.Status >= numStatuses || a.Which&^pauseFlags >= maxGroupLimits {
-			r.Fail("answer status or limit index out of range")
+		if a.Declined && a.Decision.Allowed {
+			r.Fail("a declined check is admitted")
 		}
 		f.Answers = append(f.Answers, a)
 	}

@@ -49,6 +49,9 @@ type Check struct {
 	Leases bool
 	// ReadOnly keeps a look from applying its limits to the key. It shares its bit with Leases.
 	ReadOnly bool
+	// Conditional asks the owner to decline the check if its key has a queue or a ban. It requires
+	// frame version 20.
+	Conditional bool
 	// Demand is the sender's request rate for the group. It is rounded to thousandths and capped at
 	// 1e12. It is omitted if it is zero or the check is a Refund.
 	Demand lease.Demand
@@ -76,6 +79,9 @@ const (
 	flagHold   byte = 1 << 6
 	flagRefund byte = 1 << 7
 )
+
+// refConditional marks a Conditional check in its reference to the limits, because the flags byte is full.
+const refConditional uint32 = 1 << 31
 
 // counterOpsMarker replaces the first byte of a reservation request if counter operations follow
 // instead. No reservation request starts with this byte, because its verb is never 0.
@@ -115,10 +121,14 @@ func AppendChecks(b []byte, f *ChecksFrame) []byte {
 		if c.Hold != (lease.HoldID{}) {
 			flags |= flagHold
 		}
+		ref := c.Limits
+		if c.Conditional {
+			ref |= refConditional
+		}
 		b = append(b, flags)
 		b = appendID(b, c.ID)
 		b = binary.AppendUvarint(b, c.Number)
-		b = binary.AppendUvarint(b, uint64(c.Name)<<32|uint64(c.Limits))
+		b = binary.AppendUvarint(b, uint64(c.Name)<<32|uint64(ref))
 		b = binary.AppendUvarint(b, uint64(c.Cost))
 		b = binary.AppendUvarint(b, uint64(c.Within.Microseconds()))
 		if flags&flagDemand != 0 {
@@ -154,7 +164,7 @@ func DecodeChecks(frame []byte, f *ChecksFrame) error {
 			ID:     r.id(),
 			Number: r.Uvarint(),
 		}
-		c.Limits, c.Name = r.namedRef()
+		c.Limits, c.Name, c.Conditional = r.checkRef()
 		c.Cost = r.UpTo(bucket.MaxTokens)
 		c.Within = min(time.Duration(min(r.Uvarint(), maxTimeoutMicros))*time.Microsecond, time.Hour)
 		switch {

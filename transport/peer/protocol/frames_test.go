@@ -250,7 +250,7 @@ func TestOutOfRange(t *testing.T) {
 		"negative per":           group(1, bucket.Limit{Count: 1, Per: -1}),
 		"burst above MaxTokens":  group(1, bucket.Limit{Burst: bucket.MaxTokens + 1}),
 		"more groups than there": DecodeChecks([]byte{byte(typeChecks), 0, 0, 0, 0, 0, 0, 0, 0, 200}, new(ChecksFrame)),
-		"which above 15":         answers(Answer{Which: maxGroupLimits}),
+		"declined and admitted":  answers(Answer{Declined: true, Decision: bucket.Decision{Allowed: true}}),
 		"negative remaining":     answers(Answer{Decision: bucket.Decision{Remaining: -1}}),
 		"negative retry after":   answers(Answer{Decision: bucket.Decision{RetryAfter: -1}}),
 		"negative reset after":   answers(Answer{Decision: bucket.Decision{ResetAfter: -1}}),

@@ -122,6 +122,7 @@ func anyChecksFrame() *rapid.Generator[ChecksFrame] {
 			Leases: rapid.Bool().Draw(t, "leases"),
 			Demand: anyDemand().Draw(t, "demand"),
 		}
+		c.Conditional = rapid.Bool().Draw(t, "conditional")
 		if c.Look && c.Refund { // no check is both
 			c.Look, c.Refund, c.Booking = false, false, anyBooking().Draw(t, "booking")
 			c.Booking.Charge = c.Booking.Verb == booking.Settle && rapid.Bool().Draw(t, "charge")
@@ -158,6 +159,7 @@ func anyAnswersFrame() *rapid.Generator[AnswersFrame] {
 				RetryAfter: time.Duration(numbers(math.MaxInt64).Draw(t, "retry after")),
 				ResetAfter: time.Duration(numbers(math.MaxInt64).Draw(t, "reset after")),
 			}
+			a.Declined = !a.Decision.Allowed && rapid.Bool().Draw(t, "declined")
 			a.Offer = rapid.Bool().Draw(t, "offer")
 			a.Deny = anyDeny().Draw(t, "deny")
 			a.Life = anyTerm().Draw(t, "life")

@@ -102,12 +102,12 @@ func (r *reader) limits(bodies []LimitsBody) []LimitsBody {
 // ref reads the Ref of a limit group.
 func (r *reader) ref() uint32 { return uint32(r.UpTo(MaxLimitsRefs - 1)) }
 
-// namedRef reads a Ref, and the hash of a name in the bits above it.
-func (r *reader) namedRef() (ref, name uint32) {
+// checkRef reads the reference of a check, which also has its Name and Conditional.
+func (r *reader) checkRef() (ref, name uint32, conditional bool) {
 	v := r.Uvarint()
-	if uint32(v) >= MaxLimitsRefs {
-		r.Fail("limits %d, want less than %d", uint32(v), MaxLimitsRefs)
-		return 0, 0
+	if ref = uint32(v) &^ refConditional; ref >= MaxLimitsRefs {
+		r.Fail("limits %d, want less than %d", ref, MaxLimitsRefs)
+		return 0, 0, false
 	}
-	return uint32(v), uint32(v >> 32)
+	return ref, uint32(v >> 32), uint32(v)&refConditional != 0
 }

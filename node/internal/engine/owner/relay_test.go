@@ -7,6 +7,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/booking"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/engine/bans"
 	"github.com/drossel-dev/drossel/transport/peer/protocol"
 )
 
@@ -32,6 +33,26 @@ func TestRelayKeepsTheOperation(t *testing.T) {
 			}
 			nodes[0].wantRemaining(step.name, step.remaining)
 		}
+	})
+}
+
+func TestRelayKeepsTheCondition(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := newNodes(t, "a", "b")
+		p := nodes[1].connect("sender")
+		c := protocol.Check{Cost: 1, Conditional: true, Within: time.Second}
+		if a := p.ask(c); a.Declined || !a.Decision.Allowed {
+			t.Errorf("without a ban: %+v", a)
+		}
+		g, err := nodes[0].limits.Intern(limits)
+		must(t, err)
+		defer g.Release()
+		_, _, err = nodes[0].Table.Take(0, bans.ID(key), g, nodes[0].cl.Now(), 1)
+		must(t, err)
+		if a := p.ask(c); !a.Declined {
+			t.Errorf("with a ban: %+v", a)
+		}
+		nodes[0].wantRemaining("declined", 9)
 	})
 }
 

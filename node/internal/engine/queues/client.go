@@ -39,7 +39,8 @@ type Client struct {
 	cl          *cluster.Cluster
 	local       *loopback
 	wake        chan struct{} // wakes maintainCalls
-	uncontended uncontendedCache
+	uncontended keyCache
+	contended   keyCache
 
 	// sendMu is held while sending a message about a call in flight, so that the end of the call is
 	// the last message that its owner receives.

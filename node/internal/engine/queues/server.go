@@ -118,6 +118,16 @@ func (s *Server) queueFor(now time.Duration, t *protocol.QueueRequest) *keyQueue
 	return q
 }
 
+// Has reports whether a key has a queue: a request waits or holds a grant, or one has waited recently.
+func (s *Server) Has(id bucket.ID) bool {
+	if s.count.Load() == 0 {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.queues[id] != nil
+}
+
 // Took reports that the cost of a grant was consumed, which ends the grant: otherwise the cost would
 // count twice. A number that names no entry is ignored.
 func (s *Server) Took(id bucket.ID, number uint64) {

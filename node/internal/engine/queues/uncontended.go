@@ -19,12 +19,21 @@ func (c *Client) SetUncontended(id bucket.ID, now time.Duration, uncontended boo
 	c.uncontended.set(id.Hi, now, uncontended)
 }
 
-// An uncontendedCache is a lock-free, direct-mapped set of keys, in which keys that collide evict each
+// Contended reports whether a request for a key has needed its queue within the last second. Further
+// requests then enter the queue at once, because the owner would decline a conditional check.
+func (c *Client) Contended(id bucket.ID, now time.Duration) bool {
+	return c.contended.contains(id.Hi, now)
+}
+
+// SetContended records that a request for a key has needed its queue.
+func (c *Client) SetContended(id bucket.ID, now time.Duration) { c.contended.set(id.Hi, now, true) }
+
+// A keyCache is a lock-free, direct-mapped set of keys, in which keys that collide evict each
 // other. The zero value is empty.
 //
 // An element holds a stamp: the sum of the key and the current step of time, plus contendedBit if the
 // owner has declared the key contended. A stamp is valid during its step and the next.
-type uncontendedCache [1 << 12]atomic.Uint64
+type keyCache [1 << 12]atomic.Uint64
 
 const (
 	cacheStep    = 500 * time.Millisecond
@@ -33,26 +42,26 @@ const (
 
 func stamp(key uint64, now time.Duration) uint64 { return key + uint64(now/cacheStep) }
 
-func (c *uncontendedCache) element(key uint64) *atomic.Uint64 { return &c[key%uint64(len(c))] }
+func (c *keyCache) element(key uint64) *atomic.Uint64 { return &c[key%uint64(len(c))] }
 
-func (c *uncontendedCache) contains(key uint64, now time.Duration) bool {
+func (c *keyCache) contains(key uint64, now time.Duration) bool {
 	return stamp(key, now)-c.element(key).Load() <= 1
 }
 
-func (c *uncontendedCache) set(key uint64, now time.Duration, uncontended bool) {
+func (c *keyCache) set(key uint64, now time.Duration, isMember bool) {
 	element := c.element(key)
 	old := element.Load()
 	age := stamp(key, now) - old
 	markedContended := age+contendedBit <= 1
 	switch {
-	case uncontended && age != 0 && !markedContended:
+	case isMember && age != 0 && !markedContended:
 		element.CompareAndSwap(old, stamp(key, now))
-	case !uncontended && age <= 1:
+	case !isMember && age <= 1:
 		element.CompareAndSwap(old, 0)
 	}
 }
 
 // markContended removes a key, and keeps set from adding it while the stamp is valid.
-func (c *uncontendedCache) markContended(key uint64, now time.Duration) {
+func (c *keyCache) markContended(key uint64, now time.Duration) {
 	c.element(key).Store(stamp(key, now) + contendedBit)
 }
