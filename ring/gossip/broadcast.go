@@ -15,6 +15,11 @@ import (
 // retransmitMult is how many packets carry a broadcast, for each digit of the number of members.
 const retransmitMult = 4
 
+// retransmits returns how many packets carry a broadcast. It is 0 without other members.
+func retransmits(others int) int {
+	return retransmitMult * int(math.Ceil(math.Log10(float64(others+1))))
+}
+
 var errBroadcast = errors.New("timeout waiting for the broadcast")
 
 // broadcast calls queue, which is Memberlist.UpdateNode or Memberlist.Leave. It then waits until enough packets
@@ -24,10 +29,10 @@ func (g *Gossip) broadcast(queue func(timeout time.Duration) error, timeout time
 	defer cancel()
 	_ = queue(time.Nanosecond) // it fails only by timing out
 	before, _ := g.traffic.read()
+	g.traffic.spreadSoon()
 	for {
 		packets, changed := g.traffic.read()
-		digits := math.Ceil(math.Log10(float64(g.roster.countOthers() + 1))) // 0 if nobody remains
-		if packets-before >= retransmitMult*int(digits) {
+		if packets-before >= retransmits(g.roster.countOthers()) {
 			return nil
 		}
 		select {
@@ -40,6 +45,8 @@ func (g *Gossip) broadcast(queue func(timeout time.Duration) error, timeout time
 
 // traffic counts the packets that may carry broadcasts. The zero value is ready for concurrent use.
 type traffic struct {
+	queued chan struct{} // capacity 1; signals a new broadcast, unless it is nil
+
 	mu      sync.Mutex
 	packets int
 	changed chan struct{} // nil unless it was read since the last note

@@ -78,6 +78,7 @@ func (d *delegate) NotifyJoin(node *memberlist.Node) {
 		d.logDuplicateID(d.roster.local(), m.member, node)
 	}
 	d.roster.setAddr(m.member, addressOf(node))
+	d.traffic.spreadSoon()
 }
 
 // NotifyUpdate records a node whose record has changed.
@@ -89,6 +90,7 @@ func (d *delegate) NotifyLeave(node *memberlist.Node) {
 		d.recipients.left(node)
 		d.roster.drop(m.member)
 		d.traffic.note(0) // a broadcast may have nobody left to wait for
+		d.traffic.spreadSoon()
 	}
 }
 

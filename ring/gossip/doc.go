@@ -2,7 +2,7 @@
 // failures, and reports the result as a stream of member lists.
 //
 // It wraps hashicorp/memberlist (SWIM): nodes probe each other over UDP and TCP and spread what
-// they learn. All nodes see a crash in 3 to 6 seconds, and a join or a leave in well under one.
+// they learn. All nodes see a crash in 5 to 9 seconds, and a join or a leave in well under one.
 // Each process gossips under a unique name, made of its ID and boot number, so a restarted node
 // does not have to wait until its predecessor is forgotten. Of several processes with one ID, the
 // newest is the member.

@@ -109,6 +109,22 @@ func (r *roster) locations() (all []memberAddrs) {
 	return all
 }
 
+// A process is another member, as memberlist addresses it.
+type process struct {
+	name string
+	addr netip.AddrPort
+}
+
+// processes returns the other members, in no particular order.
+func (r *roster) processes() (all []process) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id, addr := range r.addrs {
+		all = append(all, process{processName(r.others[id]), addr})
+	}
+	return all
+}
+
 // drop removes a process that is gone.
 func (r *roster) drop(m ring.Member) {
 	r.mu.Lock()
