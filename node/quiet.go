@@ -15,10 +15,10 @@ func (n *Node) newQuietGate() *quiet.Gate {
 		Elapsed: n.cl.Elapsed,
 		NeedsQuickTakeover: func() bool {
 			hasSettings := n.engine.Owner.Table.Stats().Entries > 0
-			hasCounters := n.counters.Applied() > 0 // a program's own Redis listener may be unannounced
-			return n.engine.Rules.Load().NeedsQuickTakeover || hasSettings || hasCounters
+			return n.engine.Rules.Load().NeedsQuickTakeover || hasSettings
 		},
-		Checks: func() uint64 { return n.engine.Rules.Counters.Total() + n.counters.Applied() },
+		Checks:   func() uint64 { return n.engine.Rules.Counters.Total() },
+		Counters: func() uint64 { return n.counters.Applied() },
 	})
 	if n.cfg.hasDisk() || n.cfg.FailureTimeout != 0 {
 		gate.Lock()

@@ -296,13 +296,13 @@ func TestQuietEndsAtAnObjection(t *testing.T) {
 				t.Fatal(r[0].Err)
 			}
 		},
-		"on_unreachable":   apply(plain + "      - {rate: 5/s, on_unreachable: deny}\n"),
-		"slots":            apply(plain + "      - {in_flight: 5}\n"),
-		"a queue":          apply(plain + "      - {rate: 5/s}\n    max_wait: 1s\n"),
-		"a Redis listener": func(_ *testing.T, d *deployment) { d.withState("guest").AnnounceRedisDoor("") },
-		"counters":         func(_ *testing.T, d *deployment) { toAllCells(d.withState("active"), cellHit) },
-		"credits":          apply(plain + "      - {credits: 10}\n"),
-		"API keys":         apply("api_keys: {}\n" + plain + "      - {rate: 5/s}\n"),
+		"on_unreachable":      apply(plain + "      - {rate: 5/s, on_unreachable: deny}\n"),
+		"slots":               apply(plain + "      - {in_flight: 5}\n"),
+		"a queue":             apply(plain + "      - {rate: 5/s}\n    max_wait: 1s\n"),
+		"counters at a guest": func(_ *testing.T, d *deployment) { toAllCells(d.withState("guest"), cellHit) },
+		"counters":            func(_ *testing.T, d *deployment) { toAllCells(d.withState("active"), cellHit) },
+		"credits":             apply(plain + "      - {credits: 10}\n"),
+		"API keys":            apply("api_keys: {}\n" + plain + "      - {rate: 5/s}\n"),
 	} {
 		quietLife(t, name, func(t *testing.T, d *deployment) {
 			d.scaleUp(4, func(c *node.Config) { c.MaxOwners = 3 })
@@ -323,6 +323,22 @@ func TestQuietEndsAtAnObjection(t *testing.T) {
 func (d *deployment) withState(state string) *member {
 	living := d.living()
 	return living[slices.IndexFunc(living, func(m *member) bool { return m.Status().State == state })]
+}
+
+func TestQuietWithAnUnusedRedisListener(t *testing.T) {
+	machine.SkipRace(t)
+	quietLife(t, "before and after its use", func(t *testing.T, d *deployment) {
+		d.launch(3, nil)
+		for _, m := range d.ready() {
+			m.AnnounceRedisDoor(m.name + ":6379")
+		}
+		d.awaitQuiet()
+		toAllCells(d.ready()[0], cellHit)
+		if time.Sleep(time.Minute); d.isQuiet() {
+			t.Error("the fleet is quiet within a minute of a command")
+		}
+		d.awaitQuiet()
+	})
 }
 
 func TestQuietNeedsNoDisk(t *testing.T) {

@@ -86,7 +86,7 @@ func (f *redisListenerFlags) advertisedAddr(listenAddr string, nodeAddrs ...stri
 
 // announceRedis gives the other members the address of the Redis listener. The node has started.
 func (o *Options) announceRedis(ls *listeners, n *node.Node) {
-	if ls.redisAddr == "" { // an announcement would keep the cluster from becoming quiet
+	if ls.redisAddr == "" {
 		return
 	}
 	addr := o.redisListener.advertisedAddr(ls.redisAddr, o.node.PeerAdvertise, n.PeerAddr(), n.GossipAddr())

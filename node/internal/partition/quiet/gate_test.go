@@ -13,6 +13,7 @@ func TestGate(t *testing.T) {
 		Elapsed:            func() time.Duration { return now },
 		NeedsQuickTakeover: func() bool { return needsQuick },
 		Checks:             func() uint64 { return checks },
+		Counters:           func() uint64 { return 0 },
 	})
 	for _, c := range []struct {
 		after      time.Duration
@@ -39,5 +40,33 @@ func TestGate(t *testing.T) {
 	g.Lock()
 	if g.IsOpen() {
 		t.Error("a locked gate is open")
+	}
+}
+
+func TestCountersCloseTheGateForAMinute(t *testing.T) {
+	var now time.Duration
+	var counters uint64
+	g := NewGate(Config{
+		Elapsed:            func() time.Duration { return now },
+		NeedsQuickTakeover: func() bool { return false },
+		Checks:             func() uint64 { return 0 },
+		Counters:           func() uint64 { return counters },
+	})
+	for _, c := range []struct {
+		after    time.Duration
+		counters uint64
+		want     bool
+	}{
+		{time.Second, 0, true},
+		{time.Second, 1, false},
+		{59 * time.Second, 0, false},
+		{time.Second, 0, true},
+		{time.Hour, 1, false},
+	} {
+		now += c.after
+		counters += c.counters
+		if g.IsOpen() != c.want {
+			t.Errorf("%+v: the result differs", c)
+		}
 	}
 }
