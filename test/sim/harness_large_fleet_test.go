@@ -456,7 +456,7 @@ func (s linkStream) Recv() ([]byte, error) {
 }
 
 func (in *instance) sent(kind int, frame []byte) {
-	if kind == checkFrames && protocol.IsOwnership(frame) {
+	if kind == checkFrames && (protocol.IsOwnership(frame) || protocol.IsBundle(frame)) {
 		in.votedAt.Store(int64(time.Since(in.fleet.began)))
 	}
 	in.frames.Add(1)

@@ -18,8 +18,9 @@ const (
 
 // traffic counts the frames between all nodes. Each is counted once, by the node that has dialed.
 type traffic struct {
-	frames [frameKinds]atomic.Int64
-	bytes  atomic.Int64
+	frames  [frameKinds]atomic.Int64
+	bytes   atomic.Int64
+	bundles atomic.Int64
 }
 
 // countOn has the frames of a node counted.
@@ -78,8 +79,14 @@ func (s countedStream) Recv() ([]byte, error) {
 
 func (s countedStream) count(frame []byte) {
 	kind := s.kind
-	if protocol.IsOwnership(frame) {
+	switch {
+	case protocol.IsBundle(frame):
+		s.traffic.bundles.Add(1)
 		kind = ownershipFrames
+	case protocol.IsOwnership(frame):
+		kind = ownershipFrames
+	case protocol.IsReply(frame):
+		kind = callFrames
 	}
 	s.traffic.frames[kind].Add(1)
 	s.traffic.bytes.Add(int64(len(frame)))

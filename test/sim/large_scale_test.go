@@ -26,6 +26,7 @@ const (
 	// scaleLoad is how many checks a second each node is asked for.
 	scaleLoad = 200
 	// comparisons is how many frames a node causes in a second by comparing policies, tokens and breakers with one peer each.
+	// It does so only while their settings differ.
 	comparisons = 6
 )
 
@@ -41,7 +42,7 @@ func TestScale(t *testing.T) {
 
 		idle := s.measure("an idle second", func() { time.Sleep(time.Second) })
 		s.atMost("idle, frames about ownership", idle.frames[ownershipFrames], 1.4*heartbeats)
-		s.atMost("idle, other frames", idle.frames[checkFrames]+idle.frames[callFrames], comparisons+1)
+		s.atMost("idle, other frames", idle.frames[checkFrames]+idle.frames[callFrames], 1)
 
 		busy := s.measure("a second of checks", s.askNewKeys)
 		s.atMost("under load, frames about ownership", busy.frames[ownershipFrames], 1.4*heartbeats)

@@ -41,6 +41,20 @@ func (m *Mux) Answer(from protocol.Hello, method protocol.Method, body []byte) (
 	return h.serve(from, body)
 }
 
+// AnswerBundled answers a call that has come in a bundle, and passes the frames of the reply to send.
+// A slow call is refused, because it would delay checks.
+func (m *Mux) AnswerBundled(from protocol.Hello, frame []byte, send func(frame []byte) error) error {
+	c, err := protocol.DecodeCall(frame)
+	if err != nil {
+		return err
+	}
+	if m.handlers[c.Method].slow {
+		return fmt.Errorf("%w: call %d in a bundle", protocol.ErrFrame, c.Method)
+	}
+	body, err := m.Answer(from, c.Method, c.Body)
+	return sendReply(send, c.Number, body, err)
+}
+
 // maxSlowCalls bounds the concurrent slow calls of one peer, and so the memory that they hold.
 const maxSlowCalls = 64
 
@@ -92,18 +106,22 @@ type replyWriter struct {
 	stream protocol.Stream
 }
 
-// send sends body, or the text of failure, in as many frames as it takes.
 func (w *replyWriter) send(number uint64, body []byte, failure error) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return sendReply(w.stream.Send, number, body, failure)
+}
+
+// sendReply sends body, or the text of failure, in as many frames as it takes.
+func sendReply(send func(frame []byte) error, number uint64, body []byte, failure error) error {
 	if failure != nil {
 		body = []byte(failure.Error())
 	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
 	for r := (protocol.Reply{Number: number, Failed: failure != nil}); ; {
 		r.Body = body[:min(len(body), protocol.MaxReplyBody)]
 		body = body[len(r.Body):]
 		r.More = len(body) > 0
-		if err := w.stream.Send(protocol.AppendReply(nil, r)); err != nil || !r.More {
+		if err := send(protocol.AppendReply(nil, r)); err != nil || !r.More {
 			return err
 		}
 	}

@@ -30,7 +30,10 @@ type host struct {
 	restsUntil          bucket.Instant // its next Tick, while it rests
 	invariants          invariantChecker
 	staysQuick          bool
-	recorded, recording bool // Roster.Extended on its disk; a write is in progress
+	isUnfinalized       bool     // it asks for no late acknowledgements
+	frames              int      // how many it has sent; messages that leave together for one node share a frame
+	losesNext           []string // the nodes to which its next frame is lost
+	recorded, recording bool     // Roster.Extended on its disk; a write is in progress
 
 	held, kept, staged map[int]*ledger
 	tasks              map[int]int // numbers what is being done for a partition; a newer number ends it
@@ -93,6 +96,9 @@ func (h *host) tick() {
 	h.reportLoad()
 	h.writeRecord()
 	if !h.isResting() || !slices.Equal(peers, h.m.peers) {
+		if !h.isUnfinalized {
+			h.m.AllowLateAcks()
+		}
 		h.m.Peers(h.time(), peers)
 		h.m.Tick(h.time())
 		h.restsUntil = 0
@@ -132,8 +138,12 @@ func (h *host) flush() {
 		for _, a := range out.Actions {
 			h.carryOut(a)
 		}
+		lost := h.countFrames(out.Send)
 		for _, e := range out.Send {
 			h.cpu.spend(h.w.now)
+			if lost[e.To] {
+				continue
+			}
 			b := Append(nil, e.Message)
 			h.w.deliver(h, e.To, func(to *host) {
 				msg, err := Decode(b)
@@ -146,6 +156,20 @@ func (h *host) flush() {
 			})
 		}
 	}
+}
+
+// countFrames counts the frames that carry messages, and reports for each recipient whether its frame is lost.
+func (h *host) countFrames(messages []Envelope) (lost map[string]bool) {
+	if !h.w.cfg.mayRest {
+		return nil
+	}
+	lost = make(map[string]bool)
+	for _, e := range messages {
+		lost[e.To] = slices.Contains(h.losesNext, e.To)
+	}
+	h.frames += len(lost)
+	h.losesNext = slices.DeleteFunc(h.losesNext, func(id string) bool { return lost[id] })
+	return lost
 }
 
 // save writes who the members are, as a node does twice a second.

@@ -28,6 +28,8 @@ type leaseTerms struct {
 
 	isCalm bool          // the sender agrees to a quiet cluster
 	quiet  time.Duration // the part of extension that is no sign of load
+
+	acksMayWait bool // voters may acknowledge with their next heartbeat; only a calm sender sets it
 }
 
 // forLoad returns the part of the extension that shows the sender to be busy (The quiet lease, 4).

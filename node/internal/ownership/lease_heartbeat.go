@@ -14,6 +14,7 @@ type sentBeat struct {
 	seq       uint64
 	sent      bucket.Instant
 	extension time.Duration // of the lease that it asks for
+	mayWait   bool          // see leaseTerms.acksMayWait
 	members   acks          // from the members of the current list
 	next      acks          // from those of the pending list; its ids are nil if there is none
 	claims    []HeartbeatClaim
@@ -40,7 +41,7 @@ func (m *Machine) maybeHeartbeat(now bucket.Instant) {
 	b := sentBeat{seq: m.seq, sent: now, members: newAcks(m.list), next: newAcks(m.paxos.next), claims: m.claims(now)}
 	b.cache = m.ownCache
 	terms := m.nextLeaseTerms(now)
-	b.extension = terms.extension
+	b.extension, b.mayWait = terms.extension, terms.acksMayWait
 	if len(m.beats) == maxBeats {
 		m.beats = slices.Delete(m.beats, 0, 1)
 	}
@@ -50,6 +51,7 @@ func (m *Machine) maybeHeartbeat(now bucket.Instant) {
 		QuorumLost: m.isQuorumLost(now), Lineage: m.list.lineage.digest(), Claims: b.claims,
 	}
 	others := m.others()
+	m.sendLateAcks(others)
 	messages := make([]Heartbeat, len(others))
 	m.output.Send = slices.Grow(m.output.Send, len(others))
 	for i, id := range others {
@@ -212,7 +214,7 @@ func (m *Machine) sendAck(now bucket.Instant, who Member, hb extendedBeat) {
 		return
 	}
 	if refused, ok := m.vote(now, who, hb); ok {
-		m.send(who.ID, &Ack{Incarnation: who.Incarnation, Seq: hb.Seq, Refused: refused})
+		m.acknowledge(who.ID, &Ack{Incarnation: who.Incarnation, Seq: hb.Seq, Refused: refused}, hb.acksMayWait)
 	}
 }
 

@@ -63,9 +63,9 @@ func (p *pacing) heartbeatTimes(members int) (interval, gap time.Duration) {
 	return interval, min(minHeartbeatGap+p.slack/8, interval*3/4)
 }
 
-// acknowledged records that a quorum has acknowledged b.
+// acknowledged records that a quorum has acknowledged b. Late acknowledgements are no sign of load.
 func (p *pacing) acknowledged(now bucket.Instant, b *sentBeat) {
-	if b.seq > p.timedSeq {
+	if b.seq > p.timedSeq && !b.mayWait {
 		p.timedSeq = b.seq
 		p.timedSent = b.sent
 		p.roundTrip = time.Duration(now - b.sent)
@@ -197,6 +197,8 @@ func (m *Machine) nextLeaseTerms(now bucket.Instant) leaseTerms {
 	p.recordRoundTrip(now)
 	terms := m.lease.ask(now, m.leaseTimeout(), p.slack, m.isQuiet())
 	terms.isCalm = m.quiet.isCalm
+	terms.acksMayWait = m.canAwaitLateAcks(now)
+	m.lateAcks.areAwaited = terms.acksMayWait
 	terms.slack = p.LocalSlack(now)
 	terms.yields = p.yields
 	m.followYield(now, m.self.ID, terms)

@@ -66,7 +66,11 @@ func (m *Machine) staysHealthyUntil(next bucket.Instant) bool {
 		return m.followsQuorum(next)
 	}
 	// The heartbeat after the pause needs time for its acknowledgements.
-	if m.authority < next+bucket.Instant(slack.QuietPause) {
+	margin := slack.QuietPause
+	if m.lateAcks.areAwaited { // those of earlier heartbeats will come during the pause
+		margin = lateAckMargin
+	}
+	if m.authority < next+bucket.Instant(margin) {
 		return false
 	}
 	return m.isQuiet() && !slices.ContainsFunc(m.list.members, func(id string) bool {

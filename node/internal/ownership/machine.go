@@ -141,6 +141,7 @@ type Machine struct {
 	lease     ownLease
 	granted   grantedLeases
 	record    leaseRecord
+	lateAcks  lateAcks
 	beatNow   bool                     // send a heartbeat ahead of schedule
 	sentAt    bucket.Instant           // of the last heartbeat
 	timers    map[timer]bucket.Instant // when each timer is due
@@ -274,6 +275,7 @@ func New(cfg Config, now bucket.Instant) *Machine {
 		zones:          newZoneTracker(cfg),
 		avoided:        make(map[string]bucket.Instant),
 		granted:        newGrantedLeases(now),
+		lateAcks:       lateAcks{owed: make(map[string]*Ack)},
 	}
 	// ReachedSeeds must not shorten this wait, because running members need not be seeds.
 	m.disklessUntil = now + bucket.Instant(cfg.JoinTimeout)

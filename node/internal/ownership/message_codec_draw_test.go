@@ -45,14 +45,16 @@ func drawnExtended() *rapid.Generator[Message] {
 	slacks := rapid.Int64Range(0, int64(slack.Max))
 	return rapid.Custom(func(t *rapid.T) Message {
 		extension := slacks.Draw(t, "extension")
+		isCalm := rapid.Bool().Draw(t, "calm")
 		return &extendedBeat{heartbeat.Draw(t, "heartbeat").(*Heartbeat), leaseTerms{
-			isCalm:    rapid.Bool().Draw(t, "calm"),
-			quiet:     time.Duration(rapid.Int64Range(0, extension).Draw(t, "quiet")),
-			extended:  rapid.Bool().Draw(t, "extended"),
-			extension: time.Duration(extension),
-			basis:     rapid.Uint64().Draw(t, "basis"),
-			slack:     time.Duration(slacks.Draw(t, "slack")),
-			yields:    rapid.Bool().Draw(t, "yields"),
+			isCalm:      isCalm,
+			acksMayWait: isCalm && rapid.Bool().Draw(t, "late"),
+			quiet:       time.Duration(rapid.Int64Range(0, extension).Draw(t, "quiet")),
+			extended:    rapid.Bool().Draw(t, "extended"),
+			extension:   time.Duration(extension),
+			basis:       rapid.Uint64().Draw(t, "basis"),
+			slack:       time.Duration(slacks.Draw(t, "slack")),
+			yields:      rapid.Bool().Draw(t, "yields"),
 		}}
 	})
 }

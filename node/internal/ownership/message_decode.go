@@ -54,6 +54,10 @@ func (r *reader) message() Message {
 		return r.extendedBeat(false, 0)
 	case typeQuiet:
 		return r.extendedBeat(r.flag(), r.slack())
+	case typeResting:
+		hb := r.extendedBeat(true, r.slack())
+		hb.acksMayWait = true
+		return hb
 	case typeAck:
 		r.table()
 		return &Ack{Incarnation: r.Uint64(), Seq: r.Uvarint(), Refused: r.partitionClaims()}
@@ -129,7 +133,7 @@ func (r *reader) slack() time.Duration {
 }
 
 // extendedBeat reads the terms of an extended lease, and the heartbeat that follows them. isCalm and
-// quiet are the terms that only typeQuiet has, and that the caller has already read.
+// quiet are the terms that typeExtended lacks, and that the caller has already read.
 func (r *reader) extendedBeat(isCalm bool, quiet time.Duration) *extendedBeat {
 	terms := leaseTerms{
 		isCalm: isCalm, quiet: quiet,

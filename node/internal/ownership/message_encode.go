@@ -39,6 +39,7 @@ const (
 	typeExtended         messageType = 22
 	typePrecedes         messageType = 23
 	typeQuiet            messageType = 24
+	typeResting          messageType = 25
 )
 
 const (
@@ -166,11 +167,13 @@ func (e *Encoder) Append(b []byte, m Message) []byte {
 
 // appendTerms appends what precedes the Heartbeat of an extendedBeat. Durations are in nanoseconds.
 func appendTerms(b []byte, t leaseTerms) []byte {
-	// Clusters before version 6 lack typeQuiet, so it is used only if its terms are set.
-	if t.isCalm || t.quiet > 0 {
+	switch {
+	case t.acksMayWait:
+		b = binary.AppendUvarint(append(b, byte(typeResting)), uint64(t.quiet))
+	case t.isCalm || t.quiet > 0:
 		b = appendFlag(append(b, byte(typeQuiet)), t.isCalm)
 		b = binary.AppendUvarint(b, uint64(t.quiet))
-	} else {
+	default:
 		b = append(b, byte(typeExtended))
 	}
 	b = appendFlag(b, t.extended)

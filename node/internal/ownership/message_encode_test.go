@@ -117,6 +117,12 @@ func TestGoldenBytesOfQuietHeartbeat(t *testing.T) {
 	if want := Append(unhex(t, `18 01 07 01 ac02 7f 00 00`), hb); !bytes.Equal(got, want) {
 		t.Errorf("it is encoded as\n%x, other builds expect\n%x", got, want)
 	}
+	got = Append(nil, &extendedBeat{hb, leaseTerms{
+		acksMayWait: true, isCalm: true, quiet: 7, extended: true, extension: 300, basis: 127,
+	}})
+	if want := Append(unhex(t, `19 07 01 ac02 7f 00 00`), hb); !bytes.Equal(got, want) {
+		t.Errorf("with late acknowledgements, it is encoded as\n%x, other builds expect\n%x", got, want)
+	}
 	if _, err := Decode(Append(unhex(t, `18 01 07 01 06 7f 00 00`), hb)); err == nil {
 		t.Error("a quiet part above the extension is accepted")
 	}
@@ -177,7 +183,7 @@ func TestDecodeRejectsInvalidMessages(t *testing.T) {
 	tests := []struct{ name, text, want string }{
 		{"nothing", ``, "type 0: unexpected end of input"},
 		{"type 0", `00`, "type 0: unknown"},
-		{"a type to come", `19`, "type 25: unknown"},
+		{"a type to come", `1a`, "type 26: unknown"},
 		{"an extension of over 16 s", `16 01 8080808040 00 00 00`, "want at most 15.6s"},
 		{"terms without a heartbeat", `16 01 00 00 00 00 05`, "no heartbeat follows"},
 		{"no state", `01` + zeros + `00 00` + zeros + `00`, "state 0, want 1 to 3"},

@@ -494,6 +494,27 @@ var mutants = []mutant{
 	{"a heartbeat hides a quiet lease", "TestHeartbeatCoversQuietLease", []edit{
 		{"lease_extension.go", "	until := max(l.busyUntil, l.quietUntil)\n", "	until := l.busyUntil\n"},
 	}},
+	{"a late acknowledgement comes without a vote", "TestVoteIsCastBeforeItsLateAcknowledgement", []edit{
+		{"lease_heartbeat.go", "refused, ok := m.vote(now, who, hb); ok {", "refused, ok := []PartitionClaim(nil), true; ok {"},
+	}},
+	{"late acknowledgements are never sent", "TestAcknowledgementsTravelWithHeartbeats", []edit{
+		{"lease_heartbeat.go", "	m.sendLateAcks(others)\n", ""},
+	}},
+	{"late acknowledgements without a spare vote", "TestAcknowledgementsTravelWithHeartbeats", []edit{
+		{"lease_lateacks.go", "lateAckMembers = 3", "lateAckMembers = 2"},
+	}},
+	{"late acknowledgements count as load", "TestAcknowledgementsTravelWithHeartbeats", []edit{
+		{"lease_pacing.go", " && !b.mayWait {", " {"},
+	}},
+	{"late acknowledgements outlast the authority", "TestMemberThatIsShortOfAuthorityWantsPromptAcknowledgements", []edit{
+		{"lease_lateacks.go", "slack.QuietPause+lateAckMargin", "slack.QuietPause"},
+	}},
+	{"late acknowledgements before the cluster version", "TestLateAcknowledgementsWaitForTheClusterVersion", []edit{
+		{"lease_lateacks.go", "m.lateAcks.isAllowed && ", ""},
+	}},
+	{"a refusal waits for a heartbeat", "TestAcknowledgementsThatCannotWait", []edit{
+		{"lease_lateacks.go", " && len(ack.Refused) == 0", ""},
+	}},
 	{"a heartbeat hides an earlier lease", "TestHeartbeatCoversEarlierLeases", []edit{
 		{"lease_extension.go", "max(l.busyUntil, now+bucket.Instant(leaseTimeout+wanted))", "now + bucket.Instant(leaseTimeout+wanted)"},
 	}},

@@ -173,6 +173,9 @@ func playQuietHistory(w *world, r *rand.Rand) {
 	w.cfg.removal = Removal(r.IntN(3))
 	network := w.cfg
 	w.boot(3 + r.IntN(3))
+	if h := w.hosts[name(0)]; w.cfg.seed%3 == 0 { // it has not learned of the cluster version yet
+		h.isUnfinalized, h.m.lateAcks.isAllowed = true, false
+	}
 	next := 100
 	join := func(string) {
 		next++

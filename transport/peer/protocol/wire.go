@@ -29,6 +29,7 @@ const (
 	typeHolds         frameType = 11
 	typeQueueRequests frameType = 12
 	typeTurns         frameType = 13
+	typeBundle        frameType = 14
 )
 
 // reader decodes the fields of a frame.

@@ -10,7 +10,7 @@
 //	queue.go        checks that wait to be sent or answered
 //	stream.go       the send and receive loops
 //	limitrefs.go    short references to limits that the peer already knows
-//	messages.go     ownership messages and the ends of holds
+//	messages.go     ownership messages, their bundles, and the ends of holds
 //	queueoutbox.go  requests to the peer's queues
 //	rpc.go          calls with replies of any length, on a separate stream
 //	latency.go      the estimate of a peer's response time

@@ -15,56 +15,68 @@ type Outgoing interface {
 	AppendFrame(b []byte, refs *LimitRefs) (frame []byte, ok bool)
 }
 
-// A messageQueue buffers outgoing ownership messages. Delivery is best effort: messages for a
-// disconnected peer are dropped, and so are the oldest if the queue is full.
+// A messageQueue buffers the frames of outgoing ownership messages and bundled calls. Delivery is best
+// effort: messages for a disconnected peer are dropped, and so are the oldest if the queue is full.
 type messageQueue struct {
 	set     *Set
 	mu      sync.Mutex
 	waiting [][]byte // its spare capacity keeps the buffers of sent messages for reuse
+
+	// Only the sending goroutine uses these.
 	sending [][]byte
 	sent    int // how many of sending have been sent
 }
 
-// maxMessages limits the length of a messageQueue.
-const maxMessages = 4096
+const (
+	// maxMessages limits the length of a messageQueue.
+	maxMessages = 4096
+	// bundleBytes is the size up to which a bundle takes further messages.
+	bundleBytes = 64 << 10
+)
 
 // Post queues an ownership message if the peer is connected. It copies the message and does not
-// block.
+// block. Call Wake after the last of a series.
 func (p *Peer) Post(message []byte) {
 	if p.IsUp() {
-		p.messages.add(message)
-		p.Wake()
+		p.set.Messages.Add(1)
+		p.set.MessageBytes.Add(uint64(p.messages.add(func(b []byte) []byte { return protocol.AppendOwnership(b, message) })))
 	}
 }
 
-func (m *messageQueue) add(message []byte) {
+// add queues the frame that encode appends, and returns its size.
+func (m *messageQueue) add(encode func(b []byte) []byte) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := len(m.waiting)
 	if n == maxMessages {
 		oldest := m.waiting[0]
-		copy(m.waiting, m.waiting[1:])
-		m.waiting[n-1] = append(oldest[:0], message...)
-		return
+		n = copy(m.waiting, m.waiting[1:])
+		m.waiting[n] = oldest
 	}
-	m.waiting = slices.Grow(m.waiting, 1)[:n+1]
-	m.waiting[n] = append(m.waiting[n][:0], message...)
+	m.waiting = slices.Grow(m.waiting[:n], 1)[:n+1]
+	m.waiting[n] = encode(m.waiting[n][:0])
+	return len(m.waiting[n])
 }
 
 // AppendFrame implements Outgoing.
 func (m *messageQueue) AppendFrame(b []byte, _ *LimitRefs) (frame []byte, ok bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
 	if m.sent == len(m.sending) {
+		m.mu.Lock()
 		m.waiting, m.sending, m.sent = m.sending[:0], m.waiting, 0
+		m.mu.Unlock()
 	}
 	if m.sent == len(m.sending) {
 		return b, false
 	}
-	frame = protocol.AppendOwnership(b, m.sending[m.sent])
+	first := m.sending[m.sent]
 	m.sent++
-	m.set.Messages.Add(1)
-	m.set.MessageBytes.Add(uint64(len(frame) - len(b)))
+	if !m.set.bundles() {
+		return append(b, first...), true
+	}
+	frame = protocol.AppendBundled(protocol.AppendBundle(b, m.set.cfg.Settings()), first)
+	for ; m.sent < len(m.sending) && len(frame)+len(m.sending[m.sent]) <= bundleBytes; m.sent++ {
+		frame = protocol.AppendBundled(frame, m.sending[m.sent])
+	}
 	return frame, true
 }
 

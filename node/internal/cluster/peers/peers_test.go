@@ -254,6 +254,7 @@ func TestMessages(t *testing.T) {
 			for i := range round {
 				p.Post(fmt.Append(nil, round, i))
 			}
+			p.Wake()
 			for i := range round {
 				if got, want := next(), fmt.Sprint(round, i); got != want {
 					t.Fatalf("%q, want %q", got, want)
@@ -267,7 +268,7 @@ func TestMessages(t *testing.T) {
 	m := messageQueue{set: new(Set)}
 	const lost = 3
 	for i := range maxMessages + lost {
-		m.add(fmt.Append(nil, i))
+		m.add(func(b []byte) []byte { return protocol.AppendOwnership(b, fmt.Append(nil, i)) })
 	}
 	for i := range maxMessages {
 		frame, ok := m.AppendFrame(nil, nil)

@@ -102,6 +102,9 @@ func New(cfg Config) *Syncer {
 	s.oldestLevel = policy.OldestLanguageLevel
 	s.conflicts = make(map[digestPair]*conflict)
 	s.state.Store(new(State))
+	if cfg.Agreement != nil {
+		cfg.Agreement.Include(s.checksum)
+	}
 	compareCall.Handle(cfg.Mux, s.serveComparison)
 	fetchCall.Handle(cfg.Mux, s.serveRevision)
 	lastGoodCall.Handle(cfg.Mux, s.serveLastGood)
