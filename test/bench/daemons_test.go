@@ -128,6 +128,7 @@ func dial(tb testing.TB, addr string) *grpc.ClientConn {
 type cluster struct {
 	name       string
 	grpc, http []string // addresses
+	gossip     []string
 	redis      []string
 	daemons    []daemon
 	conns      []*grpc.ClientConn // one for each caller, over all nodes in turn

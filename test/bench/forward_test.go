@@ -27,18 +27,7 @@ func newPair(tb testing.TB) *pair {
 		tb.Fatal(err)
 	}
 	// No check may be decided here because the machine was busy elsewhere: a check that took long shows in p99 instead.
-	n, err := node.New(node.Config{Name: "parent-process", Gossip: "127.0.0.1:0", Policies: set, Deadline: patience})
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() {
-		if err := n.Close(); err != nil {
-			tb.Error(err)
-		}
-	})
-	if err := n.Start(tb.Context()); err != nil {
-		tb.Fatal(err)
-	}
+	n := runNode(tb, node.Config{Name: "parent-process", Gossip: "127.0.0.1:0", Policies: set, Deadline: patience})
 	h, err := n.Handle(policyName)
 	if err != nil {
 		tb.Fatal(err)

@@ -151,7 +151,7 @@ func BenchmarkUnary(b *testing.B) {
 const batch = 100
 
 // askBatches sends batches that are encoded beforehand, so that the callers take little of the cores.
-func askBatches(method string, encode func([]string) []byte, allows func([]byte, int) error) func(*cluster) contender {
+func askBatches(c *cluster, method string, encode func([]string) []byte, allows func([]byte, int) error) contender {
 	keys, messages := makeKeys(0, awayKeys), make(map[string][]byte)
 	for some := range slices.Chunk(keys, batch) {
 		message := encode(some)
@@ -159,22 +159,28 @@ func askBatches(method string, encode func([]string) []byte, allows func([]byte,
 			messages[key] = message
 		}
 	}
-	return func(c *cluster) contender {
-		return c.contender(func(ctx context.Context, i int, key string) error {
-			out, err := invoke(ctx, c.conns[i], method, messages[key])
-			if err == nil {
-				err = allows(out, batch)
-			}
-			return err
-		})
-	}
+	return c.contender(func(ctx context.Context, i int, key string) error {
+		out, err := invoke(ctx, c.conns[i], method, messages[key])
+		if err == nil {
+			err = allows(out, batch)
+		}
+		return err
+	})
+}
+
+func batchesOfDrossel(c *cluster) contender {
+	return askBatches(c, "/drossel.v1.RateLimiter/CheckBatch", drosselBatch, drosselAllowsAll)
+}
+
+func batchesOfGubernator(c *cluster) contender {
+	return askBatches(c, "/pb.gubernator.V1/GetRateLimits", gubernatorBatch, gubernatorAllowsAll)
 }
 
 // BenchmarkBatch: a hundred checks a call.
 func BenchmarkBatch(b *testing.B) {
-	all := builds(b, nodes, askBatches("/drossel.v1.RateLimiter/CheckBatch", drosselBatch, drosselAllowsAll))
+	all := builds(b, nodes, batchesOfDrossel)
 	if *others {
-		all = append(all, askBatches("/pb.gubernator.V1/GetRateLimits", gubernatorBatch, gubernatorAllowsAll)(startGubernator(b, clients)))
+		all = append(all, batchesOfGubernator(startGubernator(b, clients)))
 	}
 	contest{"100 checks in a gRPC call", awayKeys, batch}.run(b, all)
 }

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
@@ -41,8 +42,10 @@ func serveEcho(addr string) error {
 func askJSON(tb testing.TB, c *cluster) contender {
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: clients}}
 	tb.Cleanup(client.CloseIdleConnections)
+	var turn atomic.Int64
 	check := func(key string) error {
-		res, err := client.Post("http://"+c.http[0]+"/v1/check", "application/json", strings.NewReader(`{"policy":"`+policyName+`","key":"`+key+`"}`))
+		url := "http://" + c.http[turn.Add(1)%int64(len(c.http))] + "/v1/check"
+		res, err := client.Post(url, "application/json", strings.NewReader(`{"policy":"`+policyName+`","key":"`+key+`"}`))
 		if err != nil {
 			return err
 		}

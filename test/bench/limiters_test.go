@@ -36,13 +36,10 @@ type alone struct {
 	handle *node.Handle
 }
 
-func newAlone(tb testing.TB) alone {
+// runNode starts a node that ends with the test.
+func runNode(tb testing.TB, cfg node.Config) *node.Node {
 	tb.Helper()
-	set, err := policies()
-	if err != nil {
-		tb.Fatal(err)
-	}
-	n, err := node.New(node.Config{Policies: set})
+	n, err := node.New(cfg)
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -54,6 +51,16 @@ func newAlone(tb testing.TB) alone {
 	if err := n.Start(tb.Context()); err != nil {
 		tb.Fatal(err)
 	}
+	return n
+}
+
+func newAlone(tb testing.TB) alone {
+	tb.Helper()
+	set, err := policies()
+	if err != nil {
+		tb.Fatal(err)
+	}
+	n := runNode(tb, node.Config{Policies: set})
 	h, err := n.Handle(policyName)
 	if err != nil {
 		tb.Fatal(err)

@@ -11,7 +11,7 @@ import (
 const nginxWithoutLimiter = "events {}\nhttp { server { listen 127.0.0.1:8080; location / { empty_gif; } } }"
 
 // startNginxSites starts nginx with the shipped configuration, with Lua and Redis, and without a limiter.
-func startNginxSites(b *testing.B) [3]*site {
+func startNginxSites(b *testing.B, on backend) [3]*site {
 	if _, err := os.Stat("/usr/lib/nginx/modules/ngx_http_lua_module.so"); err != nil {
 		b.Skip("it needs Debian's nginx, libnginx-mod-http-lua and lua-nginx-redis")
 	}
@@ -23,7 +23,7 @@ func startNginxSites(b *testing.B) [3]*site {
 		return string(text)
 	}
 	drossel, redis, none := newSites(b)
-	drossel.startDaemons(b, nodes, oneRate("ip"), "--trusted-networks", "127.0.0.0/8")
+	drossel.startDaemons(b, on, oneRate("ip"), "--trusted-networks", "127.0.0.0/8")
 	drossel.addNginx(b, read("../../transport/gateways/nginx.conf"),
 		"127.0.0.1:7080", drossel.servers.http[0], "proxy_pass http://127.0.0.1:9000;", "empty_gif;")
 	_, port, _ := strings.Cut(redis.servers.redis[0], ":")

@@ -31,30 +31,37 @@ func BenchmarkOneRate(b *testing.B) {
 				siteLoad{perSecond: 200, abuser: true}, siteLoad{perSecond: 200, pages: true})
 		})
 	}
+	inMemory, onDisks := backend{daemons: nodes}, backend{daemons: nodes, hasDisks: true}
 	for _, c := range []struct {
-		suffix, how     string
-		daemons, limits int
+		suffix, how string
+		on          backend
+		limits      int
 	}{
-		{"", "with three daemons", nodes, 1},
-		{"-two-limits", "with three daemons and two limits", nodes, 2},
-		{"-local", "with local counts", 0, 1},
+		{"", "with three daemons", inMemory, 1},
+		{"-disks", "with three daemons on disks", onDisks, 1},
+		{"-two-limits", "with three daemons and two limits", inMemory, 2},
+		{"-local", "with local counts", backend{}, 1},
 	} {
 		b.Run("express"+c.suffix, func(b *testing.B) {
-			sites := startApps(b, 1, c.daemons, c.limits, "node", installedApp(b, "app.js"))
+			sites := startApps(b, 1, c.on, c.limits, "node", installedApp(b, "app.js"))
 			comparison{"Express " + c.how, "rate-limiter-flexible", sites, 10 * time.Second}.run(b, siteLoad{perSecond: 500})
 		})
 		b.Run("fastapi"+c.suffix, func(b *testing.B) {
-			sites := startApps(b, 1, c.daemons, c.limits, installedApp(b, "venv/bin/python"), installedApp(b, "app.py"))
+			sites := startApps(b, 1, c.on, c.limits, installedApp(b, "venv/bin/python"), installedApp(b, "app.py"))
 			comparison{"FastAPI " + c.how, "limits", sites, 4 * time.Second}.run(b, siteLoad{perSecond: 300})
 		})
 	}
 	b.Run("express-4", func(b *testing.B) {
-		sites := startApps(b, 4, nodes, 1, "node", installedApp(b, "app.js"))
+		sites := startApps(b, 4, inMemory, 1, "node", installedApp(b, "app.js"))
 		comparison{"four Express processes with three daemons", "rate-limiter-flexible", sites, 20 * time.Second}.
 			run(b, siteLoad{perSecond: 500})
 	})
 	b.Run("nginx", func(b *testing.B) {
-		comparison{"nginx with three daemons", "Lua and Redis", startNginxSites(b), 10 * time.Second}.
+		comparison{"nginx with three daemons", "Lua and Redis", startNginxSites(b, inMemory), 10 * time.Second}.
+			run(b, siteLoad{perSecond: 500})
+	})
+	b.Run("nginx-disks", func(b *testing.B) {
+		comparison{"nginx with three daemons on disks", "Lua and Redis", startNginxSites(b, onDisks), 10 * time.Second}.
 			run(b, siteLoad{perSecond: 500})
 	})
 }

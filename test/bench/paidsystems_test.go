@@ -170,7 +170,7 @@ func startPaidDaemons(tb testing.TB, program, policies string, customers int, fl
 	if err := os.WriteFile(secretFile, []byte(secret), 0o600); err != nil {
 		tb.Fatal(err)
 	}
-	c := startWithFlags(tb, program, nodes, policies, func() []string {
+	c := startWithFlags(tb, program, nodes, policies, func(string) []string {
 		return append([]string{
 			"--secret-file", secretFile, "--data-dir", tb.TempDir(), "--auth-attribute", "api_key=Authorization",
 			"--webhook-url", url, "--webhook-secret-file", secretFile,

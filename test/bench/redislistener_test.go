@@ -67,20 +67,31 @@ func askRedisServer(b *testing.B, depth int) contender {
 	return askScript(b, redis, depth, func(key string) []string { return []string{"EVALSHA", sha, "1", key, rate, burst, "1"} })
 }
 
+// askRedisListener starts daemons with Redis listeners, and is askScript with Spring's token bucket.
+func askRedisListener(b *testing.B, program string, size, depth int) contender {
+	var listeners []string
+	c := startWithFlags(b, program, size, drosselPolicies, func(spare string) []string {
+		listeners = append(listeners, spare)
+		return []string{"--deadline", "1s", "--redis-listen", spare}
+	})
+	c.redis = listeners
+	rate, burst := fmt.Sprint(ample.Count), fmt.Sprint(ample.Burst)
+	return askScript(b, c, depth, func(key string) []string {
+		return []string{"EVALSHA", springScript, "2", key, key, rate, burst, "", "1"}
+	})
+}
+
 // BenchmarkRedisListener runs a token bucket with EVALSHA against the Redis listener and redis-server.
 func BenchmarkRedisListener(b *testing.B) {
 	for _, size := range []int{1, nodes} {
 		for _, depth := range []int{1, 32} {
 			b.Run(fmt.Sprintf("nodes=%d/pipeline=%d", size, depth), func(b *testing.B) {
-				rate, burst := fmt.Sprint(ample.Count), fmt.Sprint(ample.Burst)
-				all := builds(b, size, func(c *cluster) contender {
-					return askScript(b, c, depth, func(key string) []string {
-						return []string{"EVALSHA", springScript, "2", key, key, rate, burst, "", "1"}
-					})
-				})
+				var all []contender
+				for _, program := range allBuilds(b) {
+					all = append(all, askRedisListener(b, program, size, depth))
+				}
 				all = append(all, askRedisServer(b, depth))
-				work := "Redis listener, " + map[int]string{1: "one node, ", nodes: "three nodes, "}[size] +
-					map[int]string{1: "one by one", 32: "pipelines of 32"}[depth]
+				work := "Redis listener, " + sizeName(size) + ", " + map[int]string{1: "one by one", 32: "pipelines of 32"}[depth]
 				contest{work, awayKeys, depth}.run(b, all)
 			})
 		}

@@ -89,22 +89,33 @@ policies:
   user: {when: {user: present}, key: [user], limits: [{name: second, rate: 5/s, burst: 10}, {name: day, quota: 5000/day}]}
 `
 
+// A backend describes the daemons of a site. Without any, its apps count locally.
+type backend struct {
+	daemons  int
+	hasDisks bool
+}
+
 // startDaemons starts the site's cluster.
-func (s *site) startDaemons(b *testing.B, daemons int, policies string, flags ...string) {
+func (s *site) startDaemons(b *testing.B, on backend, policies string, flags ...string) {
 	secretFile := filepath.Join(b.TempDir(), "secret")
 	if err := os.WriteFile(secretFile, []byte(rand.Text()+rand.Text()), 0o600); err != nil {
 		b.Fatal(err)
 	}
-	allFlags := func() []string { return append([]string{"--secret-file", secretFile}, flags...) }
-	s.servers = *startWithFlags(b, build(b, "../..", "./cmd/drossel"), daemons, policies, allFlags)
+	allFlags := func(string) []string {
+		all := append([]string{"--secret-file", secretFile}, flags...)
+		if on.hasDisks {
+			all = append(all, "--data-dir", b.TempDir())
+		}
+		return all
+	}
+	s.servers = *startWithFlags(b, build(b, "../..", "./cmd/drossel"), on.daemons, policies, allFlags)
 }
 
-// startApps starts instances of an app for each limiter. Those on Drossel ask some daemons, or count
-// locally without any. Each has one limit or two.
-func startApps(b *testing.B, instances, daemons, limits int, command ...string) [3]*site {
+// startApps starts instances of an app for each limiter. Each has one limit or two.
+func startApps(b *testing.B, instances int, on backend, limits int, command ...string) [3]*site {
 	drossel, redis, none := newSites(b)
-	if daemons > 0 {
-		drossel.startDaemons(b, daemons, map[int]string{1: oneRate("client"), 2: twoLimits}[limits])
+	if on.daemons > 0 {
+		drossel.startDaemons(b, on, map[int]string{1: oneRate("client"), 2: twoLimits}[limits])
 	}
 	env := []string{fmt.Sprint("SITE_LIMITS=", limits)}
 	for addrs := range slices.Chunk(freeAddrs(b, 3*instances), 3) {

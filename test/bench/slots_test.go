@@ -24,7 +24,7 @@ func BenchmarkIdleSlots(b *testing.B) {
 
 func measureIdleSlots(b *testing.B, program string) {
 	const policies = "{version: 1, policies: {chat: {key: [user], limits: {in_flight: 1}}}}"
-	c := startWithFlags(b, program, nodes, policies, func() []string {
+	c := startWithFlags(b, program, nodes, policies, func(string) []string {
 		return []string{"--deadline", stallTimeout.String(), "--failure-timeout", stallTimeout.String()}
 	})
 	// reserve asks each daemon for the slots of a third of the keys.

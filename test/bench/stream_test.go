@@ -11,6 +11,11 @@ import (
 	"time"
 )
 
+const (
+	leanLine      = "+%d\t" + `{"policy":"bench"}` + "\tk%s\n"
+	leanAdmission = "\tbench\t"
+)
+
 // askStream has each caller send depth lines in one write, on a stream of its own. format has the ID and the key of a
 // line, and admission is a part of its answer.
 func askStream(b *testing.B, c *cluster, depth int, format, admission string) contender {
@@ -25,8 +30,8 @@ func askStream(b *testing.B, c *cluster, depth int, format, admission string) co
 		}
 	}
 	free := make(chan *bufio.ReadWriter, clients)
-	for range clients {
-		conn, err := net.Dial("tcp", c.http[0])
+	for i := range clients {
+		conn, err := net.Dial("tcp", c.http[i%len(c.http)])
 		if err != nil {
 			b.Fatal(err)
 		}
@@ -58,17 +63,16 @@ func askStream(b *testing.B, c *cluster, depth int, format, admission string) co
 // BenchmarkStream compares the CPU time of one daemon for a line of a stream with that of redis-server for a pipelined
 // call of a script. One operation is a round.
 func BenchmarkStream(b *testing.B) {
-	const depth = 32
 	for _, c := range []struct{ name, work, format, admission string }{
-		{"lean", "a lean line", "+%d\t" + `{"policy":"bench"}` + "\tk%s\n", "\tbench\t"},
+		{"lean", "a lean line", leanLine, leanAdmission},
 		{"middleware", "a middleware's lean line, with five headers", "+%d\tPrefer: reservation, slot\t" +
 			`{"policy":"bench","attributes":{},"max_wait":"600000ms","http":{}}` +
-			"\tk%s\taroute_pattern\t/items/{id}\ti192.0.2.1\tmGET\tha.example\tp/items/7\n", "\tbench\t"},
+			"\tk%s\taroute_pattern\t/items/{id}\ti192.0.2.1\tmGET\tha.example\tp/items/7\n", leanAdmission},
 		{"json", "a JSON line", "%d\t" + `{"policy":"bench","key":"%s"}` + "\n", `"allowed":true`},
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			daemon := startBuild(b, build(b, "../..", "./cmd/drossel"), 1, 1, drosselPolicies)
-			systems := []contender{askStream(b, daemon, depth, c.format, c.admission), askRedisServer(b, depth)}
+			systems := []contender{askStream(b, daemon, pipeline, c.format, c.admission), askRedisServer(b, pipeline)}
 			keys := makeKeys(0, awayKeys)
 			for _, s := range systems {
 				s.serve(b, clients, keys, time.Second)
@@ -77,7 +81,7 @@ func BenchmarkStream(b *testing.B) {
 			for b.Loop() {
 				for i, s := range systems {
 					round := s.serve(b, clients, keys, time.Second)
-					micros[i] = append(micros[i], round.cpuMicros()/depth)
+					micros[i] = append(micros[i], round.cpuMicros()/pipeline)
 				}
 			}
 			b.ReportMetric(0, "ns/op") // the length of a round is fixed

@@ -26,13 +26,13 @@ func startDrossel(tb testing.TB, callers int, policies string) *cluster {
 
 func startBuild(tb testing.TB, program string, nodes, callers int, policies string) *cluster {
 	tb.Helper()
-	c := startWithFlags(tb, program, nodes, policies, func() []string { return []string{"--deadline", "1s"} })
+	c := startWithFlags(tb, program, nodes, policies, func(string) []string { return []string{"--deadline", "1s"} })
 	c.connect(tb, c.grpc, callers)
 	return c
 }
 
-// startWithFlags starts a cluster. It calls flags once for each daemon.
-func startWithFlags(tb testing.TB, program string, nodes int, policies string, flags func() []string) *cluster {
+// startWithFlags starts a cluster. It calls flags once for each daemon, with a free address for a further listener.
+func startWithFlags(tb testing.TB, program string, nodes int, policies string, flags func(spare string) []string) *cluster {
 	tb.Helper()
 	file := filepath.Join(tb.TempDir(), "policies.yaml")
 	if err := os.WriteFile(file, []byte(policies), 0o600); err != nil {
@@ -40,28 +40,34 @@ func startWithFlags(tb testing.TB, program string, nodes int, policies string, f
 	}
 	addrs := freeAddrs(tb, 5*nodes)
 	gossip, peers, doors, web := addrs[:nodes], addrs[nodes:2*nodes], addrs[2*nodes:3*nodes], addrs[3*nodes:4*nodes]
-	c := &cluster{name: filepath.Base(program), grpc: doors, http: web, redis: addrs[4*nodes:]}
+	c := &cluster{name: filepath.Base(program), gossip: gossip, grpc: doors, http: web}
 	for i := range nodes {
 		args := []string{
 			"serve", "--data-dir=none", "--name", fmt.Sprint("n", i+1), "--gossip", gossip[i], "--peer", peers[i], "--grpc", doors[i],
 			"--http", web[i], "--policy", file, "--join", gossip[0], "--expect", fmt.Sprint(nodes),
-			"--redis-listen", c.redis[i],
 		}
-		c.daemons = append(c.daemons, start(tb, program, nil, append(args, flags()...)...))
+		c.daemons = append(c.daemons, start(tb, program, nil, append(args, flags(addrs[4*nodes+i])...)...))
 	}
+	c.awaitMembers(tb, nodes)
+	return c
+}
+
+// awaitMembers waits until each daemon owns its part of the keys in a cluster of so many nodes.
+func (c *cluster) awaitMembers(tb testing.TB, nodes int) {
+	tb.Helper()
 	waitFor(tb, "each node to have its part of the keys", func() bool {
-		for _, addr := range web {
+		for _, addr := range c.http {
 			var ring struct {
 				Members []any
 				Here    struct{ Open int }
 			}
-			if err := getJSON("http://"+addr+"/v1/ring", &ring); err != nil || len(ring.Members) != nodes || ring.Here.Open < 1021/nodes/2 {
+			err := getJSON("http://"+addr+"/v1/ring", &ring)
+			if err != nil || len(ring.Members) != nodes || ring.Here.Open < 1021/nodes/2 {
 				return false
 			}
 		}
 		return true
 	})
-	return c
 }
 
 func getJSON(url string, into any) error {
