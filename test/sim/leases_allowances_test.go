@@ -128,6 +128,43 @@ func TestAllowancesSurviveLull(t *testing.T) {
 	})
 }
 
+// Bursts of traffic come after long gaps, in each of which the cluster recalls some allowances.
+func TestBurstsKeepAllowances(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t, nil)
+		const customers = 60
+		burst := func() (forwarded int) {
+			s.idle.Store(false)
+			time.Sleep(2 * time.Second)
+			for i := range customers {
+				for _, m := range s.ready()[:3] {
+					if d := s.ask(m, "plan", fmt.Sprint(i), policy.Request{}); d.Node != m.name {
+						forwarded++
+					}
+				}
+			}
+			time.Sleep(500 * ms)
+			s.idle.Store(true)
+			time.Sleep(15 * time.Second)
+			return forwarded
+		}
+		all := burst()
+		if _, err := s.ready()[0].Usage(t.Context(), policy.Request{Policy: "plan", Key: "0"}); err != nil {
+			t.Fatal(err)
+		}
+		if n := burst(); n != 2 {
+			t.Errorf("after a reading, %d of %d checks are forwarded, want the 2 of its key", n, all)
+		}
+		s.start(name(3))
+		s.settle()
+		time.Sleep(3 * time.Second)
+		// The new node takes over a quarter of the keys, whose checks all three others forward.
+		if n := burst(); n > all*2/3 {
+			t.Errorf("after handoffs, %d checks are forwarded, and %d without allowances", n, all)
+		}
+	})
+}
+
 func TestIdleHoldersSendNothing(t *testing.T) {
 	calls := func(isBusy bool) (frames int64) {
 		synctest.Test(t, func(t *testing.T) {

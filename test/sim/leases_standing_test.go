@@ -560,3 +560,27 @@ func TestRandomStandingAllowances(t *testing.T) {
 		t.Error("too few to show anything")
 	}
 }
+
+// A node returns its standing allowances in a gap of more than 10 s. The next burst gets them back with its
+// first checks, whenever it begins.
+func TestBurstsGetStandingAllowances(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t, nil, visit)
+		s.idle.Store(true)
+		m := s.ready()[0]
+		for _, gap := range []time.Duration{0, 5100 * ms, 25100 * ms, 45100 * ms} {
+			time.Sleep(gap + time.Second - time.Duration(time.Now().Nanosecond()))
+			forwarded := 0
+			for range 400 {
+				if s.check(m, visit, s.newKey()).Node != m.name {
+					forwarded++
+				}
+				time.Sleep(ms)
+			}
+			// A node needs about 20 keys to notice their variety, and then 32 checks for each of two owners.
+			if forwarded > 110 || (gap < 10*time.Second && forwarded > 0) {
+				t.Errorf("after %v, %d of 400 checks are forwarded", gap, forwarded)
+			}
+		}
+	})
+}

@@ -30,10 +30,8 @@ func (l *ledger) answer(s *session, q *report, nodes int) []byte {
 	l.mu.Lock()
 	s.lastReport = l.Elapsed()
 	r.recalls = firstKeys(s.owed, maxItems)
-	misinformed := firstKeys(s.misinformed, maxItems)
-	for _, id := range misinformed {
-		delete(s.misinformed, id)
-	}
+	r.recalls = append(r.recalls, takeKeys(s.voided, maxItems-len(r.recalls))...)
+	misinformed := takeKeys(s.misinformed, maxItems)
 	l.mu.Unlock()
 	r.corrections = make([]correction, 0, len(misinformed))
 	for _, id := range misinformed {

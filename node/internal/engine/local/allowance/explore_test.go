@@ -48,6 +48,7 @@ func movesFor(holders int) []move {
 		{"the owner takes nearly all", takes, func(r *run) { r.take(max(r.level()-2, 1), true) }},
 		{"the owner takes all", takes, func(r *run) { r.take(max(r.level(), 1), true) }},
 		{"the owner takes all but one, and cannot wait", takes, func(r *run) { r.take(max(r.level()-1, 1), false) }},
+		{"the owner supervises", free, func(r *run) { r.pass(0) }},
 		{"a term passes", pauses, func(r *run) { r.pass(overdueAfter + 1) }},
 		{"a long time passes", pauses, func(r *run) { r.pass(writeOffAfter + 1) }},
 	}
@@ -113,6 +114,7 @@ func (r *run) state() string {
 		s, e := h.session, h.entries[key]
 		add(h.admitted, h.charged, int64(h.epoch), int64(h.termEnd), int64(s.epoch), int64(s.number))
 		add(int64(s.lastReport), int64(s.owedSince), int64(s.shares), int64(len(s.owed)), int64(len(s.misinformed)))
+		add(int64(len(s.voided)))
 		flags(h.notified, s.overdue.Load(), h.reply != nil, h.inFlight != nil, e != nil, e != nil && e.queued != 0)
 		if s.shares > 0 {
 			add(int64(p.shares[p.indexOf(s)].tokens))

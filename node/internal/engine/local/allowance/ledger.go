@@ -223,7 +223,7 @@ func (l *ledger) recall(id bucket.ID, p *promise) {
 	defer l.mu.Unlock()
 	for _, x := range p.shares {
 		s := x.session
-		if len(s.owed) == 0 {
+		if len(s.owed)+len(s.voided) == 0 {
 			s.owedSince = l.Elapsed()
 		}
 		s.owed[id] = struct{}{}

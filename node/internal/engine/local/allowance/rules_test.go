@@ -182,6 +182,71 @@ func TestAwaitedRecallGoesFirst(t *testing.T) {
 	}
 }
 
+// A holder that has been idle loses only what is recalled, however many keys that are and even if no notice arrives.
+func TestRecallInLull(t *testing.T) {
+	for _, recalled := range []uint64{1, maxItems, maxItems + 1} {
+		w := newWorld(1, []int64{0}, quota(1000))
+		h := w.holders[0]
+		w.owner.maxShares = 2 * maxItems
+		var ids []bucket.ID
+		for i := range recalled {
+			ids = append(ids, bucket.ID{Hi: 2 + i, Lo: 3 + i})
+			h.want(ids[i], w.terms, w.Now())
+			w.exchange(h)
+		}
+		w.granted(h)
+		w.now += 3 * writeOffAfter
+		for _, id := range ids {
+			w.owner.recall(id, w.owner.parts[0].promises[id])
+		}
+		w.owner.supervise()
+		if left := w.owner.shares.Load(); left != 1 {
+			t.Fatalf("%d recalled: %d allowances are left, want 1", recalled, left)
+		}
+		h.notified = false
+		for reports := 0; !w.check(h).Allowed; reports++ {
+			if reports > 2 {
+				t.Fatalf("%d recalled: the other allowance is lost", recalled)
+			}
+			w.exchange(h)
+		}
+		for _, id := range ids {
+			if d, _, _ := h.take(id, w.terms, 1, w.Now()); d.Allowed {
+				t.Fatalf("%d recalled: the holder spends one that is written off", recalled)
+			}
+		}
+	}
+}
+
+func TestHolderThatIgnoresRecallLosesAll(t *testing.T) {
+	w := newWorld(1, []int64{0}, quota(1000))
+	w.holders[0].want(bucket.ID{Hi: 3}, w.terms, w.Now())
+	w.granted(w.holders[0])
+	w.now += 3 * writeOffAfter
+	w.take(1000, true)
+	for _, want := range []int64{1, 0} {
+		w.owner.supervise()
+		if left := w.owner.shares.Load(); left != want {
+			t.Errorf("%d allowances are left, want %d", left, want)
+		}
+		w.now += writeOffAfter + 1
+	}
+}
+
+// Traffic returns just after the owner has closed its scope for lack of use.
+func TestUnusedScopeReopensAtOnce(t *testing.T) {
+	w := newWorld(0, []int64{0}, bucket.Limit{Count: 100, Per: time.Minute, Burst: 100, Tag: 1})
+	r := &w.owner.standing
+	r.want(w.terms, 0)
+	r.openScopes(r.review(time.Second, true))
+	now := closedFor + time.Second
+	r.review(now, true)
+	r.want(w.terms, now)
+	if opening := r.review(now+time.Second, true); len(opening) != 1 {
+		t.Error("the scope stays closed")
+	}
+}
+
 func TestNewThresholdEndsAnAllowance(t *testing.T) {
 	w := newWorld(1, []int64{0}, quota(1000))
 	h := w.holders[0]

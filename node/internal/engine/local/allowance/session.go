@@ -23,6 +23,7 @@ type session struct {
 
 	// ledger.mu guards this group.
 	owed        map[bucket.ID]struct{} // recalled, and not yet returned
+	voided      map[bucket.ID]struct{} // recalled and written off, which no reply has listed yet
 	misinformed map[bucket.ID]struct{} // keys whose level the next reply corrects
 	owedSince   time.Duration
 	lastReport  time.Duration
@@ -35,6 +36,7 @@ func (l *ledger) sessionOf(process, node string) *session {
 	s := l.sessions[process]
 	if s == nil {
 		s = &session{node: node, owed: make(map[bucket.ID]struct{}), misinformed: make(map[bucket.ID]struct{})}
+		s.voided = make(map[bucket.ID]struct{})
 		l.sessions[process] = s
 	}
 	s.lastContact = l.Elapsed()
@@ -61,7 +63,7 @@ func (l *ledger) superviseOne(process string, s *session) (next time.Duration) {
 	now := l.Elapsed()
 	silence := now - max(s.lastReport, s.owedSince)
 	untilWriteOff := s.lastReport + writeOffAfter - now
-	owed := firstKeys(s.owed, 1)
+	recalled := append(firstKeys(s.owed, 1), firstKeys(s.voided, 1)...)
 	isRepeatDue := now-s.owedSince >= superviseInterval
 	isForgotten := now-s.lastContact > forgetAfter
 	if isForgotten {
@@ -69,17 +71,23 @@ func (l *ledger) superviseOne(process string, s *session) (next time.Duration) {
 	}
 	l.mu.Unlock()
 
-	// Without a recall, silence may be a lull in traffic, after which the allowances are needed again.
-	if isForgotten || (len(owed) > 0 && untilWriteOff <= 0) {
+	// Silence may be a lull in traffic, after which the allowances are needed again. So a holder loses all
+	// of them only if it has also ignored a recall.
+	hasIgnoredRecall := len(recalled) > 0 && (s.overdue.Load() || silence > writeOffAfter)
+	if isForgotten || (hasIgnoredRecall && untilWriteOff <= 0) {
 		l.writeOff(s)
 		return unusedFor
 	}
-	if len(owed) == 0 {
+	if len(recalled) == 0 {
 		return unusedFor
 	}
 	// One notice is enough: it triggers a report, whose reply lists the other recalls.
 	if isRepeatDue {
-		l.notify(s.node, owed[0])
+		l.notify(s.node, recalled[0])
+	}
+	if untilWriteOff <= 0 {
+		l.voidRecalled(s)
+		return term
 	}
 	if silence > overdueAfter && !s.overdue.Swap(true) {
 		l.stopWaitingFor(s)
@@ -101,9 +109,28 @@ func (l *ledger) stopWaitingFor(s *session) {
 	}
 }
 
+// voidRecalled ends the recalled allowances of a holder that can no longer spend them. The reply that
+// renews its term lists them. s.serving must be held.
+func (l *ledger) voidRecalled(s *session) {
+	l.mu.Lock()
+	owed := slices.Collect(maps.Keys(s.owed))
+	maps.Copy(s.voided, s.owed)
+	l.mu.Unlock()
+	for _, id := range owed {
+		ps := &l.parts[l.PartitionOf(id)]
+		ps.Lock()
+		p := ps.promises[id] // only a holder of s.serving ends the share
+		l.endShare(ps, id, p, p.indexOf(s))
+		ps.Unlock()
+	}
+}
+
 // writeOff ends all allowances of a holder that can no longer spend them. s.serving must be held.
 func (l *ledger) writeOff(s *session) {
 	s.epoch = 0
+	l.mu.Lock()
+	clear(s.voided) // the next epoch voids all
+	l.mu.Unlock()
 	for part := 0; s.shares > 0; part++ {
 		ps := &l.parts[part]
 		ps.Lock()
@@ -114,6 +141,15 @@ func (l *ledger) writeOff(s *session) {
 		}
 		ps.Unlock()
 	}
+}
+
+// takeKeys removes up to n keys from a set, and returns them.
+func takeKeys(set map[bucket.ID]struct{}, n int) []bucket.ID {
+	ids := firstKeys(set, n)
+	for _, id := range ids {
+		delete(set, id)
+	}
+	return ids
 }
 
 // firstKeys returns up to n keys of a set.

@@ -270,8 +270,9 @@ func (r *registry) review(now time.Duration, mayOpen bool) (opening []*scopeStat
 	var guarded []*scopeState
 	for _, s := range r.scopes {
 		isUnused := now-s.wantedAt > closedFor
-		if isUnused && s.isGuarded {
+		if isUnused && s.isGuarded && s.closedAt.Load() == 0 {
 			r.closeScopeLocked(s, now)
+			s.opensAt = now // it has not proved unsuitable, and its traffic may be about to return
 		}
 		// All holders have confirmed that the scope is closed, so it needs no guard any more.
 		if closedAt := s.closedAt.Load(); closedAt != 0 && closedAt <= r.confirmed.Load() {
