@@ -97,7 +97,7 @@ func TestBackupHasUnreportedUsage(t *testing.T) {
 func TestLimitsWithoutAllowances(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t, nil)
-		for name := range strings.FieldsSeq("direct closed empty queued") {
+		for name := range strings.FieldsSeq("direct closed empty queued banning") {
 			if len(s.warm(name, "ann")) > 0 {
 				t.Errorf("policy %s has allowances", name)
 			}
@@ -424,19 +424,6 @@ func TestGuestsHoldAllowances(t *testing.T) {
 		}
 		for key := range keys {
 			s.wantLeft(s.ready()[key], fmt.Sprint(key), shopQuota-used)
-		}
-	})
-}
-
-func TestBanEndsAllowances(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newShop(t, nil)
-		holders := s.mustWarm("banning", "ann")
-		s.ask(holders[0], "banning", "ann", policy.Request{Cost: shopQuota - warmed + 1})
-		for _, m := range s.ready() {
-			if d := s.ask(m, "banning", "ann", policy.Request{}); d.Refusal != policy.Banned {
-				t.Errorf("%s: got %+v, want a ban", m.name, d)
-			}
 		}
 	})
 }

@@ -16,6 +16,9 @@ func (p *Plan) setShortcuts() {
 	if !p.RepeatsDenials || !p.Leased || p.FailsClosed() || p.Sampler != nil {
 		return
 	}
+	if p.Policy.BlockFor > 0 { // the owner has to be asked for the ban anyway
+		return
+	}
 	for i := range p.Limits {
 		if p.Policy.Lacks(i) { // its cost is 0, unlike that of the others
 			return
@@ -25,11 +28,7 @@ func (p *Plan) setShortcuts() {
 }
 
 // setStanding gives the plans of a rule standing allowances, if those of all its tiers can have them.
-// A policy with bans gets none, because a remaining that is too high would get obedient clients banned.
 func (r *Rule) setStanding() {
-	if r.Policy.BlockFor > 0 {
-		return
-	}
 	var all []*Plan
 	for _, plans := range r.plans {
 		if plans.Enforced != nil {
