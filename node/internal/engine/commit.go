@@ -98,9 +98,14 @@ var spareLegs = sync.Pool{New: func() any { return new(legRoom) }}
 // recycle returns r to the pool, unless its decided legs ls may still be in use.
 func (r *legRoom) recycle(ls legs) {
 	if !ls.any((*leg).mayOutliveCheck) {
-		clear(r[:min(len(ls), len(r))])
-		spareLegs.Put(r)
+		r.release(len(ls))
 	}
+}
+
+// release returns r to the pool, after n legs were appended to it.
+func (r *legRoom) release(n int) {
+	clear(r[:min(n, len(r))])
+	spareLegs.Put(r)
 }
 
 // mayOutliveCheck reports whether another goroutine may still refer to a decided leg.

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"runtime"
 	"sync"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -48,6 +49,7 @@ func (e *Engine) CheckBatch(ctx context.Context, reqs []policy.Request) []policy
 		case pl == nil && !isDecided(&r.Decision), pl != nil && pl.IsStrict():
 			delegated = append(delegated, i)
 			wg.Go(func() {
+				growStack()
 				req := reqs[i]
 				r.Err = e.Check(ctx, &req, &r.Decision)
 			})
@@ -120,11 +122,22 @@ func (e *Engine) batchPlan(
 	case t.named != nil && t.named.Only != nil && !set.Exempts(req):
 		return t.named.Only.For(req), req, nil
 	}
-	ls, err := e.match(ctx, set, t.named, nil, req, false, d)
+	room := spareLegs.Get().(*legRoom)
+	ls, err := e.match(ctx, set, t.named, nil, req, false, d, room[:0])
+	defer room.release(len(ls)) // no leg is asked
 	if err != nil || !ls.isSimple() {
 		return nil, nil, err
 	}
-	return ls[0].Plan, &ls[0].req, nil
+	return ls[0].Plan, new(ls[0].req), nil
+}
+
+// growStack gives a new goroutine the stack that a check of several keys needs. Otherwise the runtime
+// doubles it several times on the way down, and copies all frames each time, which costs more than the check.
+//
+//go:noinline
+func growStack() {
+	var frame [10 << 10]byte
+	runtime.KeepAlive(&frame)
 }
 
 // finishForwarded waits for the answer to a check of a batch, and records it.

@@ -52,7 +52,7 @@ func confirmRefunds(reqs []policy.Request, results []policy.Result) {
 func (e *Engine) refundAcrossRevisions(
 	ctx context.Context, set *rules.Set, named *rules.Rule, replaced []string, req *policy.Request, d *policy.Decision,
 ) error {
-	ls, err := e.match(ctx, set, named, replaced, req, false, d)
+	ls, err := e.match(ctx, set, named, replaced, req, false, d, nil)
 	if err == nil && ls != nil {
 		err = e.refundLegs(ctx, ls, req, d)
 	}
