@@ -20,7 +20,7 @@ type roster struct {
 }
 
 // deadAfter is how long gossip takes to give somebody up.
-const deadAfter = 4 * time.Second
+const deadAfter = 7 * time.Second
 
 // membership is one node's view of the roster. It implements node.Membership.
 type membership struct {

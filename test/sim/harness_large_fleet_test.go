@@ -277,7 +277,7 @@ func (in *instance) learn() {
 // noticeTime is how long memberlist takes to give a node up.
 func (f *largeFleet) noticeTime() time.Duration {
 	size := float64(len(f.running()))
-	return time.Second + time.Duration(max(1.5, math.Log10(size))*float64(2*time.Second))
+	return 2*time.Second + time.Duration(max(1.25, math.Log10(size))*float64(4*time.Second))
 }
 
 // partition cuts some instances off, and returns the function that heals the network.
