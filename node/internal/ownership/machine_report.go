@@ -131,7 +131,7 @@ func (m *Machine) Report(now bucket.Instant) Report {
 // list or gossip have shown.
 func (m *Machine) memberReport(now bucket.Instant, id string) MemberReport {
 	if id == m.self.ID {
-		return MemberReport{Member: m.self, State: m.State(), Listed: m.joined, Acknowledges: m.acknowledgedBy(now, id)}
+		return MemberReport{Member: m.self, State: m.State(), Listed: m.joined, Acknowledges: m.IsAcknowledgedBy(now, id)}
 	}
 	h := m.heard[id]
 	r := MemberReport{
@@ -139,7 +139,7 @@ func (m *Machine) memberReport(now bucket.Instant, id string) MemberReport {
 		State:        h.state,
 		Listed:       m.list.Has(id),
 		Silent:       !h.everHeard || !m.seenRecently(now, id),
-		Acknowledges: m.acknowledgedBy(now, id),
+		Acknowledges: m.IsAcknowledgedBy(now, id),
 		Heard:        -1,
 		Acknowledged: -1,
 	}
@@ -162,9 +162,9 @@ func (m *Machine) memberReport(now bucket.Instant, id string) MemberReport {
 	return r
 }
 
-// acknowledgedBy reports whether a member has acknowledged a heartbeat of this node within the last
+// IsAcknowledgedBy reports whether a member has acknowledged a heartbeat of this node within the last
 // lease timeout.
-func (m *Machine) acknowledgedBy(now bucket.Instant, id string) bool {
+func (m *Machine) IsAcknowledgedBy(now bucket.Instant, id string) bool {
 	if id == m.self.ID {
 		return m.canVote(now)
 	}

@@ -52,7 +52,7 @@ func (m *Machine) Waits(now bucket.Instant) (w Wait, sentence string) {
 	case !m.hasAuthority(now):
 		n := 0
 		for _, id := range m.list.members {
-			if m.acknowledgedBy(now, id) {
+			if m.IsAcknowledgedBy(now, id) {
 				n++
 			}
 		}
@@ -169,7 +169,7 @@ func (m *Machine) describeSilence(now bucket.Instant) string {
 	shortest := bucket.Instant(0)
 	for _, id := range m.list.members {
 		switch {
-		case id == m.self.ID || m.acknowledgedBy(now, id): // not part of the problem
+		case id == m.self.ID || m.IsAcknowledgedBy(now, id): // not part of the problem
 		case m.seenRecently(now, id):
 			unacked = append(unacked, id)
 		default:
