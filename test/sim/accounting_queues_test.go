@@ -180,7 +180,7 @@ func TestWaitersOutlastSlowTakeover(t *testing.T) {
 						}
 					})
 				}
-				time.Sleep(200 * ms)
+				time.Sleep(250 * ms) // between two grants, because the fallback decides a request that has just got one
 				f.crash(first.Node)
 				f.loading.Wait()
 			})
