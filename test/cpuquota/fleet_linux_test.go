@@ -22,6 +22,7 @@ import (
 // A setup describes a fleet.
 type setup struct {
 	size       int
+	guests     int  // of those
 	millicores int  // of each instance; 0 is unlimited
 	shared     bool // all instances share one quota
 	onRedis    bool
@@ -116,6 +117,9 @@ func (f *fleet) spawn(program string, args ...string) *process {
 func (f *fleet) start() *pod {
 	p := &pod{ip: fmt.Sprint("127.0.1.", len(f.pods)+1)}
 	args := []string{"-serve", p.ip}
+	if f.guests > 0 {
+		args = append(args, "-owners", fmt.Sprint(f.size-f.guests))
+	}
 	if !f.onRedis {
 		for _, seed := range append(f.endpoints(), p) {
 			args = append(args, seed.ip+":7946")
@@ -176,18 +180,22 @@ func (f *fleet) report(p *pod) (r report) {
 	return r
 }
 
-// isSettled reports whether all partitions are open, replicated and spread over all serving instances.
+// isSettled reports whether all partitions are open, replicated and spread over all serving instances but the guests.
 func (f *fleet) isSettled() bool {
 	pods := f.endpoints()
-	open := 0
+	open, guests := 0, 0
 	for _, p := range pods {
 		r := f.report(p)
+		if r.Open == 0 && guests < f.guests && r.Guests == f.guests {
+			guests++
+			continue
+		}
 		if r.Open < ring.DefaultPartitions/(2*len(pods)) || (r.Uncopied > 0 && len(pods) > 1) {
 			return false
 		}
 		open += r.Open
 	}
-	return open == ring.DefaultPartitions
+	return open == ring.DefaultPartitions && guests == f.guests
 }
 
 func (f *fleet) await(what string, done func() bool) {

@@ -13,6 +13,7 @@ var (
 	enabled  = flag.Bool("quotas", false, "run real processes under CPU quotas")
 	isolated = flag.Bool("isolated", false, "internal: this process has its own network namespace")
 	serveAt  = flag.String("serve", "", "internal: be an instance of the service, at this IP address")
+	owners   = flag.Int("owners", 0, "internal: MaxOwners of that instance")
 )
 
 func TestMain(m *testing.M) {

@@ -57,6 +57,32 @@ func TestSaturated(t *testing.T) {
 	}
 }
 
+// TestSaturatedWithGuests depends on gossip, which chooses the owners: a busy node must not be declared dead.
+func TestSaturatedWithGuests(t *testing.T) {
+	f := newFleet(t, setup{size: 7, guests: 4, millicores: 200})
+	var before []report
+	for _, p := range f.pods {
+		before = append(before, f.report(p))
+	}
+	stop := f.saturate(f.pods...)
+	fewest := f.guests
+	f.wantAtMost(2, f.probe(probeInterval, func() {
+		for began := time.Now(); time.Since(began) < 30*time.Second; {
+			fewest = min(fewest, f.report(f.pods[0]).Guests)
+			<-time.After(probeInterval)
+		}
+	}))
+	stop()
+	if fewest < f.guests {
+		t.Errorf("an instance has counted only %d guests", fewest)
+	}
+	for i, p := range f.pods {
+		if r := f.report(p); r.Minted > before[i].Minted || (r.Open == 0) != (before[i].Open == 0) {
+			t.Errorf("%s has changed its role, or taken partitions over: %+v, before %+v", p.ip, r, before[i])
+		}
+	}
+}
+
 func TestOneSlowMember(t *testing.T) {
 	f := newFleet(t, setup{size: 3, millicores: 500})
 	slow := f.pods[0]

@@ -38,6 +38,7 @@ var routes = []string{"work", "login", "credits", "keyed"}
 type report struct {
 	node.OwnershipStats
 	ShortOfCPU bool
+	Guests     int
 }
 
 func must[T any](v T, err error) T {
@@ -68,6 +69,7 @@ func serve(ip string, seeds []string) {
 	}
 	limiter := must(limit.New(limit.Config{File: "limits.yaml", DataDir: "none", Cluster: limit.Cluster{
 		Gossip: ip + ":7946", Join: seeds, Secret: []byte("sixteen bytes or more"), JoinTimeout: 45 * time.Second,
+		MaxOwners: *owners,
 	}}))
 	limitInCluster(limiter.Node())
 	if err := limiter.Run(server); err != nil {
@@ -94,7 +96,7 @@ func limitInCluster(n *node.Node) {
 	})
 	http.HandleFunc("/report", func(w http.ResponseWriter, _ *http.Request) {
 		s := n.Stats()
-		json.NewEncoder(w).Encode(report{s.Ownership, s.Capacity.ShortOfCPU})
+		json.NewEncoder(w).Encode(report{s.Ownership, s.Capacity.ShortOfCPU, s.Guests})
 	})
 	http.HandleFunc("/create-keys", func(_ http.ResponseWriter, r *http.Request) {
 		var keys []policy.APIKey

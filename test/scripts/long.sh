@@ -87,7 +87,7 @@ stage_repeat() {
 	export DROSSEL_TEST_MODE=full
 	step "end-to-end tests with the race detector, and short tests twice in random order"
 	build_node_client
-	tests -timeout 30m -v -run 'Scale|Roll|Deployment|Cut|Owner|OneToFive|Start' ./test/e2e -long | grep -v '^=== '
+	tests -timeout 30m -v -run 'Scale|Roll|Deployment|Cut|Owner|OneToFive|Start|QuietCluster' ./test/e2e -long | grep -v '^=== '
 	tests -race -count=1 -timeout 60m -parallel 2 ./test/e2e # three idle daemons keep a core busy
 	DROSSEL_TEST_MODE='' # the stage race runs the long tests
 	race -count=2 -shuffle="$seed" -timeout 60m -- $(directories ./node/... ./transport/... ./ring/... | except $sequential)
