@@ -30,29 +30,28 @@ func (t *traffic) spreadSoon() {
 func (g *Gossip) spread(ctx context.Context) {
 	var pings sync.WaitGroup
 	defer pings.Wait()
-	var next <-chan time.Time // nil while nothing is pending
-	for pending := 0; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-g.traffic.queued:
-			pending = retransmits(g.roster.countOthers())
-			if next != nil {
-				continue
+	for pending := 0; ctx.Err() == nil; {
+		if pending <= 0 || len(g.traffic.queued) > 0 {
+			select {
+			case <-ctx.Done():
+				return
+			case <-g.traffic.queued:
+				pending = retransmits(g.roster.countOthers())
 			}
-		case <-next:
-			next = nil
-		}
-		if pending <= 0 {
-			continue
 		}
 		targets := g.roster.processes()
+		if len(targets) == 0 {
+			pending = 0
+			continue
+		}
 		rand.Shuffle(len(targets), func(i, j int) { targets[i], targets[j] = targets[j], targets[i] })
 		for _, p := range targets[:min(len(targets), spreadFanOut)] {
-			// Only memberlist's own probes raise a suspicion.
+			// An error means nothing: only memberlist's own probes raise a suspicion.
 			pings.Go(func() { _, _ = g.list.Ping(p.name, net.UDPAddrFromAddrPort(p.addr)) })
+			pending--
 		}
-		pending -= max(min(len(targets), spreadFanOut), 1)
-		next = time.After(spreadInterval)
+		pause, cancel := context.WithTimeout(ctx, spreadInterval)
+		<-pause.Done()
+		cancel()
 	}
 }
