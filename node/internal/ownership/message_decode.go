@@ -133,7 +133,7 @@ func (r *reader) slack() time.Duration {
 }
 
 // extendedBeat reads the terms of an extended lease, and the heartbeat that follows them. isCalm and
-// quiet are the terms that typeExtended lacks, and that the caller has already read.
+// quiet are the terms that are missing from typeExtended, and that the caller has already read.
 func (r *reader) extendedBeat(isCalm bool, quiet time.Duration) *extendedBeat {
 	terms := leaseTerms{
 		isCalm: isCalm, quiet: quiet,
