@@ -66,7 +66,7 @@
 //	override*  per-key overrides: their types, their text, and how changes merge
 //	cost*      units and weights; what is reserved; what is billed
 //	price*     price lists, model names and quotes
-//	limit*     the settings of quotas and credits, of queues, and of bans
+//	limit*     the settings of quotas and credits, concurrency limits, queues and bans
 //	explain    why a request gets its policies
 //	errors     errors, and problems in a file
 package policy
