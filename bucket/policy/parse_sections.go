@@ -528,3 +528,15 @@ func (r *reader) positiveCount(n *yaml.Node, where string) int64 {
 	}
 	return weight
 }
+
+// discard reads the top-level list of state that an edit may detach.
+func (r *reader) discard(n *yaml.Node) {
+	if !r.expect(n, yaml.SequenceNode, "discard: ", "a list of policies or limits, such as [old, api/monthly]") {
+		return
+	}
+	for _, item := range n.Content {
+		if r.expectName(item, "discard: ") {
+			r.Discard = append(r.Discard, strings.TrimSpace(item.Value))
+		}
+	}
+}

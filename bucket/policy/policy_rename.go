@@ -5,9 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
-
-	"go.yaml.in/yaml/v3"
 )
 
 // Usage, overrides and balances are stored under the names of a policy and of its limits. After a rename
@@ -118,18 +115,3 @@ func (r *reader) formerly(m *mapping, where string) string {
 	}
 	return v.Value
 }
-
-// discard reads the top-level list of state that an edit may detach.
-func (r *reader) discard(n *yaml.Node) {
-	if !r.expect(n, yaml.SequenceNode, "discard: ", "a list of policies or limits, such as [old, api/monthly]") {
-		return
-	}
-	for _, item := range n.Content {
-		if r.expectName(item, "discard: ") {
-			r.Discard = append(r.Discard, strings.TrimSpace(item.Value))
-		}
-	}
-}
-
-// Discards reports whether Definition.Discard lists name.
-func (s *Set) Discards(name string) bool { return s != nil && slices.Contains(s.def.Discard, name) }

@@ -358,3 +358,6 @@ func (s *Set) findShadowPolicies() {
 		})
 	}
 }
+
+// Discards reports whether Definition.Discard lists name.
+func (s *Set) Discards(name string) bool { return s != nil && slices.Contains(s.def.Discard, name) }

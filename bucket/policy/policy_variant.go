@@ -11,6 +11,55 @@ import (
 // tier's or an override's. All variants have the same name and key, so limits with the same name
 // share a bucket across variants.
 
+// TierAttribute is the attribute that selects one of a policy's Tiers.
+const TierAttribute = "tier"
+
+// A Plan holds the limits of a tier or an override, which apply instead of the policy's own.
+type Plan struct {
+	// Limits has 1 to MaxLimits entries.
+	Limits []Limit
+	// Unlimited admits every request. Limits must then be empty.
+	Unlimited bool
+	// KeepOthers makes Limits replace only the limits with the same names. A tier keeps the
+	// policy's other limits, and an override keeps the other limits that the request would get
+	// without it.
+	KeepOthers bool
+	// Share is a tier's weight in the queue. KeepBack is the fraction of each limit, in [0, 1),
+	// that the tier leaves to higher tiers. Both require the tier to be in Definition.Tiers, and
+	// default to values derived from its rank: see Standing. A tier that sets either and has no
+	// Limits keeps the policy's limits.
+	Share    float64
+	KeepBack *float64
+	// byTier replaces Limits, for requests of the given tiers, in an override with KeepOthers.
+	// Parse fills it in if a map sets some fields of a limit and the tier changes others.
+	byTier map[string][]Limit
+}
+
+// applyTo returns the limits of a request that would get others without the plan. All limits must
+// be named.
+func (plan *Plan) applyTo(others []Limit) []Limit {
+	if !plan.KeepOthers || plan.Unlimited {
+		return plan.Limits
+	}
+	all := slices.Clone(others)
+	for _, l := range plan.Limits {
+		if i := slices.IndexFunc(all, func(o Limit) bool { return o.Name == l.Name }); i >= 0 {
+			all[i] = l
+		} else {
+			all = append(all, l)
+		}
+	}
+	return all
+}
+
+// keepsAll reports whether the plan sets only its tier's standing, and changes no limit.
+func (plan *Plan) keepsAll() bool {
+	return plan.hasStanding() && len(plan.Limits) == 0 && !plan.Unlimited
+}
+
+// isLayer reports whether the plan keeps the limits that it does not name.
+func (plan Plan) isLayer() bool { return plan.KeepOthers || plan.keepsAll() }
+
 // planGroup holds a policy's tiers or its overrides.
 type planGroup struct {
 	kind  string
@@ -131,6 +180,14 @@ func (p *Policy) buildTierVariants(overridePlan Plan, override *Policy) map[stri
 	return all
 }
 
+// Variants returns the policy itself, followed by the variants for its tiers and overrides. p must
+// belong to a Set. The slice is shared.
+func (p *Policy) Variants() []*Policy { return p.allVariants }
+
+// Variant returns the variant's index in Variants, and a label such as "its own limits" or "tier
+// free".
+func (p *Policy) Variant() (number int, label string) { return p.variant, p.label }
+
 // compileLimits computes the fields that are derived from p.Limits.
 func (p *Policy) compileLimits() {
 	p.units = nil
@@ -154,6 +211,19 @@ func (p *Policy) compileLimits() {
 	}
 	p.plain = p.weigher == nil && p.startsBy == "" && !conditional && p.lacks == nil &&
 		len(p.units) == 1 && p.units[0] == Requests
+}
+
+// union returns the limits of the selected part across all variants, keeping the first limit of
+// each name.
+func (p *Policy) union(shadow, inFlight bool) (all []Limit) {
+	for _, v := range p.allVariants {
+		for _, l := range v.Limits {
+			if l.isIn(shadow, inFlight) && !slices.ContainsFunc(all, func(m Limit) bool { return m.Name == l.Name }) {
+				all = append(all, l)
+			}
+		}
+	}
+	return all
 }
 
 // part returns the part of the variant that shadow and inFlight select, or nil if the variant has
@@ -192,17 +262,37 @@ func (p *Policy) part(union []Limit, shadow, inFlight bool) *Policy {
 	return &v
 }
 
-// union returns the limits of the selected part across all variants, keeping the first limit of
-// each name.
-func (p *Policy) union(shadow, inFlight bool) (all []Limit) {
-	for _, v := range p.allVariants {
-		for _, l := range v.Limits {
-			if l.isIn(shadow, inFlight) && !slices.ContainsFunc(all, func(m Limit) bool { return m.Name == l.Name }) {
-				all = append(all, l)
-			}
+// Lacks reports whether limit i of a variant's part is only a placeholder for a limit of other
+// variants. Requests consume nothing from it.
+func (p *Policy) Lacks(i int) bool { return p.lacks != nil && p.lacks[i] }
+
+// ownLimits returns the limits of a variant's part, without those that it Lacks. p may be nil.
+func (p *Policy) ownLimits() (all []Limit) {
+	if p == nil {
+		return nil
+	}
+	for i, l := range p.Limits {
+		if !p.Lacks(i) {
+			all = append(all, l)
 		}
 	}
 	return all
+}
+
+// Enforced returns the part of the variant with its enforced rate limits and quotas, or nil if it
+// has none. The part also contains the limits of other variants: see Lacks.
+func (p *Policy) Enforced() *Policy { return p.enforcedRates }
+
+// Shadowed is like Enforced for rate limits and quotas in shadow mode. The part has its own key
+// space.
+func (p *Policy) Shadowed() *Policy { return p.shadowRates }
+
+// isIn reports whether the limit belongs to the part of a variant that shadow and inFlight select.
+func (l *Limit) isIn(shadow, inFlight bool) bool { return l.Shadow == shadow && l.InFlight == inFlight }
+
+// allEnforced returns the limits of all variants, except shadow limits and the learned limit.
+func (p *Policy) allEnforced() []Limit {
+	return slices.Concat(p.union(false, false), withoutLearned(p.union(false, true)))
 }
 
 // unionProblem describes what is wrong with the limits of all variants taken together, or returns
@@ -230,94 +320,4 @@ func (p *Policy) unionProblem() string {
 			"as the policy: remove sample", p.Sample)
 	}
 	return ""
-}
-
-// Lacks reports whether limit i of a variant's part is only a placeholder for a limit of other
-// variants. Requests consume nothing from it.
-func (p *Policy) Lacks(i int) bool { return p.lacks != nil && p.lacks[i] }
-
-// ownLimits returns the limits of a variant's part, without those that it Lacks. p may be nil.
-func (p *Policy) ownLimits() (all []Limit) {
-	if p == nil {
-		return nil
-	}
-	for i, l := range p.Limits {
-		if !p.Lacks(i) {
-			all = append(all, l)
-		}
-	}
-	return all
-}
-
-// Variants returns the policy itself, followed by the variants for its tiers and overrides. p must
-// belong to a Set. The slice is shared.
-func (p *Policy) Variants() []*Policy { return p.allVariants }
-
-// Variant returns the variant's index in Variants, and a label such as "its own limits" or "tier
-// free".
-func (p *Policy) Variant() (number int, label string) { return p.variant, p.label }
-
-// Enforced returns the part of the variant with its enforced rate limits and quotas, or nil if it
-// has none. The part also contains the limits of other variants: see Lacks.
-func (p *Policy) Enforced() *Policy { return p.enforcedRates }
-
-// Shadowed is like Enforced for rate limits and quotas in shadow mode. The part has its own key
-// space.
-func (p *Policy) Shadowed() *Policy { return p.shadowRates }
-
-// TierAttribute is the attribute that selects one of a policy's Tiers.
-const TierAttribute = "tier"
-
-// A Plan holds the limits of a tier or an override, which apply instead of the policy's own.
-type Plan struct {
-	// Limits has 1 to MaxLimits entries.
-	Limits []Limit
-	// Unlimited admits every request. Limits must then be empty.
-	Unlimited bool
-	// KeepOthers makes Limits replace only the limits with the same names. A tier keeps the
-	// policy's other limits, and an override keeps the other limits that the request would get
-	// without it.
-	KeepOthers bool
-	// Share is a tier's weight in the queue. KeepBack is the fraction of each limit, in [0, 1),
-	// that the tier leaves to higher tiers. Both require the tier to be in Definition.Tiers, and
-	// default to values derived from its rank: see Standing. A tier that sets either and has no
-	// Limits keeps the policy's limits.
-	Share    float64
-	KeepBack *float64
-	// byTier replaces Limits, for requests of the given tiers, in an override with KeepOthers.
-	// Parse fills it in if a map sets some fields of a limit and the tier changes others.
-	byTier map[string][]Limit
-}
-
-// applyTo returns the limits of a request that would get others without the plan. All limits must
-// be named.
-func (plan *Plan) applyTo(others []Limit) []Limit {
-	if !plan.KeepOthers || plan.Unlimited {
-		return plan.Limits
-	}
-	all := slices.Clone(others)
-	for _, l := range plan.Limits {
-		if i := slices.IndexFunc(all, func(o Limit) bool { return o.Name == l.Name }); i >= 0 {
-			all[i] = l
-		} else {
-			all = append(all, l)
-		}
-	}
-	return all
-}
-
-// keepsAll reports whether the plan sets only its tier's standing, and changes no limit.
-func (plan *Plan) keepsAll() bool {
-	return plan.hasStanding() && len(plan.Limits) == 0 && !plan.Unlimited
-}
-
-// isLayer reports whether the plan keeps the limits that it does not name.
-func (plan Plan) isLayer() bool { return plan.KeepOthers || plan.keepsAll() }
-
-// isIn reports whether the limit belongs to the part of a variant that shadow and inFlight select.
-func (l *Limit) isIn(shadow, inFlight bool) bool { return l.Shadow == shadow && l.InFlight == inFlight }
-
-// allEnforced returns the limits of all variants, except shadow limits and the learned limit.
-func (p *Policy) allEnforced() []Limit {
-	return slices.Concat(p.union(false, false), withoutLearned(p.union(false, true)))
 }
