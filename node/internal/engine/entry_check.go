@@ -184,6 +184,29 @@ func (e *Engine) checkUnnamed(
 	return err
 }
 
+// checkWindows decides a request whose inline limit has several windows.
+func checkWindows(ctx context.Context, e *Engine, set *rules.Set, req *policy.Request, d *policy.Decision) error {
+	ls, err := e.legsOf(ctx, set, nil, req, false, d)
+	if len(ls) == 0 {
+		return err
+	}
+	defer ls.releasePlans()
+	if err := e.checkAttempt(ctx, &attempt{legs: ls}, d); err != nil {
+		return err
+	}
+	each := make([]policy.Decision, len(ls))
+	for i := range ls {
+		switch each[i] = ls[i].d; {
+		case each[i].LimitName == d.LimitName: // d describes this window, and is its final decision
+			each[i] = *d
+		case each[i].Allowed && !d.Allowed: // another window has denied, so this one got its cost back
+			rules.Uncharge(ls[i:i+1].answers(nil), &each[i])
+		}
+	}
+	d.Windows = &each
+	return nil
+}
+
 // checkMatching decides a request by all its keys. named and replaced are as for match.
 func (e *Engine) checkMatching(
 	ctx context.Context, set *rules.Set, named *rules.Rule, replaced []string, req *policy.Request, d *policy.Decision,

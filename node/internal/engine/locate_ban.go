@@ -503,3 +503,9 @@ func (g *banGate) finish(ctx context.Context, p *probe) {
 		p.by = rules.ByPeer
 	}
 }
+
+// isNewRequest reports whether a ban can deny the leg. It prevents neither a refund nor the charge of a
+// past request. Under cost.after, a reservation looks like such a charge until it is booked.
+func (l *leg) isNewRequest(reserves bool) bool {
+	return l.op != opRefund && (reserves || !l.isCharge())
+}
