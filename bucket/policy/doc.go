@@ -36,16 +36,8 @@
 // Go. Both report all problems at once. [Set.Match] finds the policies for a request, [Policy.For]
 // selects the variant, and [Set.Explain] describes both steps in words.
 //
-// # Terms
-//
-//   - A variant is a policy with the limits that one request gets: the policy's own, a tier's or an
-//     override's.
-//   - A part of a variant holds the limits that share a group of buckets. There are up to four:
-//     [Policy.Enforced], [Policy.Shadowed], [Policy.InFlight] and [Policy.ShadowedInFlight].
-//     Variants and their parts are themselves of type [Policy].
-//   - An explicit key is given in Request.Key or Request.Parts instead of being built from attributes.
-//   - A stored override is a per-key override that is set at runtime and kept in the cluster's limits
-//     store. See [Policy.Stored].
+// An explicit key is given in Request.Key or Request.Parts instead of being built from attributes.
+// [Policy] defines the terms variant, part and stored override.
 //
 // The package is pure: it opens no files, reads no clock and logs nothing. A Set is immutable, so it
 // can be swapped while requests are in flight.

@@ -121,12 +121,12 @@ func (p *Policy) SoleKey(req *Request) string {
 }
 
 func (p *Policy) space() byte {
-	switch {
-	case p.inFlight && p.shadow:
+	switch p.kind {
+	case shadowInFlightPart:
 		return shadowInFlightKey
-	case p.inFlight:
+	case inFlightPart:
 		return inFlightKey
-	case p.shadow:
+	case shadowPart:
 		return shadowKey
 	}
 	return policyKey

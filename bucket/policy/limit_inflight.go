@@ -10,8 +10,7 @@ import (
 )
 
 // A concurrency limit (in_flight) caps the number of requests in flight. Each reservation takes one
-// slot, whatever its cost, and frees the slot when it ends. Concurrency limits have separate
-// buckets, so that the same policy's rate limits can still be leased.
+// slot, whatever its cost, and frees the slot when it ends.
 
 // inFlightField is the field that declares a concurrency limit, and that limit's key in a limit
 // map.
@@ -34,7 +33,7 @@ func (p *Policy) ShadowedInFlight() *Policy { return p.shadowSlots }
 func (p *Policy) lackingAll(union []Limit) *Policy {
 	v := *p
 	v.Limits = union
-	v.inFlight = true
+	v.kind = inFlightPart
 	v.hasQueue = false
 	v.lacks = slices.Repeat([]bool{true}, len(union))
 	v.compileLimits()
@@ -66,7 +65,7 @@ func (s *Set) CountsInFlight(req *Request) bool {
 
 // findInFlight fills in s.inFlight. All policies must already be prepared.
 func (s *Set) findInFlight() {
-	has := func(p *Policy) bool { return len(p.union(false, true))+len(p.union(true, true)) > 0 }
+	has := func(p *Policy) bool { return len(p.union(inFlightPart))+len(p.union(shadowInFlightPart)) > 0 }
 	linkedHas := func(name string) bool { return s.byName[name] != nil && has(s.byName[name]) }
 	for _, p := range s.sorted {
 		if has(p) || slices.ContainsFunc(p.with, linkedHas) {

@@ -90,13 +90,13 @@ func (p *Policy) Stored(text string) (*Policy, error) { return p.StoredFor(text,
 // The result is nil if the key has no concurrency limits. An override never changes or removes a
 // learned limit.
 func (p *Policy) StoredInFlight(text string, base *Policy) (*Policy, error) {
-	return p.storedPart(text, base, true, toApply)
+	return p.storedPart(text, base, inFlightPart, toApply)
 }
 
 // StoredFor is like Stored for a request whose variant has the Enforced part base, which supplies
 // the limits that "keep_others: true" keeps. The result is nil if the request is unlimited.
 func (p *Policy) StoredFor(text string, base *Policy) (*Policy, error) {
-	return p.storedPart(text, base, false, toApply)
+	return p.storedPart(text, base, enforcedPart, toApply)
 }
 
 // definition returns the parts of the set's Definition that are needed to read limits.
@@ -118,7 +118,7 @@ const (
 
 // storedPart parses an override and returns the InFlight or Enforced part of the result. base is the
 // same part of the variant that the request would get without the override.
-func (p *Policy) storedPart(text string, base *Policy, inFlight bool, mode purpose) (*Policy, error) {
+func (p *Policy) storedPart(text string, base *Policy, kind partKind, mode purpose) (*Policy, error) {
 	r := &reader{
 		file: "limits", Definition: p.definition(), maxWait: p.MaxWait, partial: true, purpose: mode,
 	}
@@ -132,7 +132,7 @@ func (p *Policy) storedPart(text string, base *Policy, inFlight bool, mode purpo
 		return nil, &r.err
 	}
 	v := p.withPlan(Plan{})
-	v.label, v.inFlight = "stored limits", inFlight
+	v.label, v.kind = "stored limits", kind
 	if n := r.document([]byte(unescapeSlashes(text)), wantStored); n != nil {
 		v = r.stored(n, p, v, base)
 	}
@@ -140,7 +140,7 @@ func (p *Policy) storedPart(text string, base *Policy, inFlight bool, mode purpo
 		r.err.sort()
 		return nil, &r.err
 	}
-	if inFlight && p.Protect != nil {
+	if kind == inFlightPart && p.Protect != nil {
 		return cmp.Or(base, p.enforcedSlots), nil
 	}
 	return v, nil

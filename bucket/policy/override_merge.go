@@ -36,7 +36,7 @@ func (p *Policy) Settle(old, text string) (s Settled, err error) {
 	if s.Text = CompactStored(text); s.Text == "" {
 		return s, nil
 	}
-	if _, err := p.storedPart(text, p.enforcedRates, false, toSet); err != nil {
+	if _, err := p.storedPart(text, p.enforcedRates, enforcedPart, toSet); err != nil {
 		return s, err
 	}
 	next, old := p.readStored(text), strings.TrimSpace(old)
@@ -63,7 +63,7 @@ func (p *Policy) Settle(old, text string) (s Settled, err error) {
 		return s, err
 	}
 	applied := rates.ownLimits()
-	if len(p.union(false, true)) > 0 {
+	if len(p.union(inFlightPart)) > 0 {
 		var slots *Policy
 		slots, err = p.StoredInFlight(s.Text, p.enforcedSlots)
 		applied = append(applied, slots.ownLimits()...)

@@ -13,8 +13,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// stored reads an override into the empty variant v. It returns the InFlight part of the result if
-// v.inFlight is set, and otherwise the Enforced part.
+// stored reads an override into the empty variant v, and returns the part of it that v.kind selects.
 func (r *reader) stored(n *yaml.Node, p, v, base *Policy) *Policy {
 	m := r.mapping(n, "", storedGrammar)
 	if m == nil {
@@ -48,7 +47,7 @@ func (r *reader) stored(n *yaml.Node, p, v, base *Policy) *Policy {
 		others = base
 	}
 	if tier != nil {
-		others = r.storedTier(tier, p, others, v.inFlight)
+		others = r.storedTier(tier, p, others, v.kind)
 	}
 	if limits == nil {
 		return others
@@ -59,7 +58,7 @@ func (r *reader) stored(n *yaml.Node, p, v, base *Policy) *Policy {
 // storedTier returns the Enforced or InFlight part of the tier that n names. If kept includes an
 // override from the policy file, that override still applies to the limits that the tier does not
 // name.
-func (r *reader) storedTier(n *yaml.Node, p, kept *Policy, inFlight bool) *Policy {
+func (r *reader) storedTier(n *yaml.Node, p, kept *Policy, kind partKind) *Policy {
 	if !r.expect(n, yaml.ScalarNode, "tier: ", "the name of a tier") {
 		return nil
 	}
@@ -69,8 +68,8 @@ func (r *reader) storedTier(n *yaml.Node, p, kept *Policy, inFlight bool) *Polic
 	case kept != nil && kept.fileOverride != nil && plan.isLayer():
 		both := kept.fileOverride.withPlan(plan)
 		both.variant, both.label = v.variant, v.label
-		return both.part(p.union(false, inFlight), false, inFlight)
-	case inFlight:
+		return both.part(kind, p.union(kind))
+	case kind == inFlightPart:
 		return v.InFlight()
 	default:
 		return v.Enforced()
@@ -189,7 +188,7 @@ func (r *reader) storedLimits(n *yaml.Node, p, v, others *Policy, layered bool) 
 			}
 		}
 	}
-	return v.part(p.union(false, v.inFlight), false, v.inFlight)
+	return v.part(v.kind, p.union(v.kind))
 }
 
 // namesLearned reports whether an override's limits try to change the learned limit.

@@ -27,7 +27,23 @@ var ErrInvalidPolicy = errors.New("invalid policy")
 
 // A Policy is a named list of limits that apply together to one key. The zero Policy is not valid.
 //
-// A Policy that belongs to a Set is shared and must not be modified.
+// A Policy that belongs to a Set is shared and must not be modified. The Set derives two more kinds
+// of Policy from it in advance, so that a check only selects among them:
+//
+//  1. [Set.Match] or [Set.Policy] returns the policy as it was written.
+//  2. [Policy.For] selects a variant: a copy with the limits that one request gets, which are the
+//     policy's own, a tier's or an override's. A stored override, which is set at runtime, gets its
+//     variant when [Policy.Stored] reads it.
+//  3. A variant has up to four parts: copies with the limits that share a group of buckets. They are
+//     [Policy.Enforced], [Policy.Shadowed], [Policy.InFlight] and [Policy.ShadowedInFlight].
+//
+// All variants have the name and key of their policy. Their parts of one kind list the same limit
+// names in the same order, and a limit that a variant does not have is a placeholder that costs
+// nothing (see [Policy.Lacks]). So a key has one group of buckets for each part, whatever its tier,
+// and keeps its usage when the tier changes.
+//
+// One group for all parts would save an operation per check. But a group is leased as a whole, so
+// an exhausted shadow limit or any concurrency limit would prevent leases of the enforced rates.
 type Policy struct {
 	// Name is 1 to MaxNameBytes of printable ASCII without spaces, quotes and backslashes. It is
 	// part of the identity of the policy's buckets.
@@ -136,8 +152,8 @@ type Policy struct {
 	// The four parts of the variant. Each is nil if the variant has no such limits.
 	enforcedRates, shadowRates *Policy
 	enforcedSlots, shadowSlots *Policy
-	shadow, inFlight           bool    // in a part: which of the four it is
-	noSlots                    *Policy // see LackedInFlight
+	kind                       partKind // in a part: which of the four it is
+	noSlots                    *Policy  // see LackedInFlight
 
 	queue    *queueing
 	hasQueue bool

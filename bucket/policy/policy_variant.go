@@ -7,9 +7,7 @@ import (
 	"slices"
 )
 
-// A variant is a copy of a policy with the limits that some requests get: the policy's own, a
-// tier's or an override's. All variants have the same name and key, so limits with the same name
-// share a bucket across variants.
+// This file builds the variants of a policy from its plans, and their parts. Policy explains both.
 
 // TierAttribute is the attribute that selects one of a policy's Tiers.
 const TierAttribute = "tier"
@@ -117,12 +115,13 @@ func (p *Policy) prepare(attrs map[string]Attribute, known, order []string) {
 	for _, v := range p.allVariants {
 		v.addLearned()
 	}
-	rates, shadowed := p.union(false, false), p.union(true, false)
-	slots, shadowSlots := p.union(false, true), p.union(true, true)
+	// The unions are complete only now that every variant has its learned limit.
+	rates, shadowRates := p.union(enforcedPart), p.union(shadowPart)
+	slots, shadowSlots := p.union(inFlightPart), p.union(shadowInFlightPart)
 	for _, v := range p.allVariants {
 		v.compileLimits()
-		v.enforcedRates, v.shadowRates = v.part(rates, false, false), v.part(shadowed, true, false)
-		v.enforcedSlots, v.shadowSlots = v.part(slots, false, true), v.part(shadowSlots, true, true)
+		v.enforcedRates, v.shadowRates = v.part(enforcedPart, rates), v.part(shadowPart, shadowRates)
+		v.enforcedSlots, v.shadowSlots = v.part(inFlightPart, slots), v.part(shadowInFlightPart, shadowSlots)
 		v.noSlots = nil
 		if v.enforcedSlots == nil && v.enforcedRates != nil && len(slots) > 0 {
 			v.noSlots = v.lackingAll(slots)
@@ -131,8 +130,8 @@ func (p *Policy) prepare(attrs map[string]Attribute, known, order []string) {
 	}
 }
 
-// buildVariants builds the variants for the policy's tiers or overrides, and appends them to
-// p.allVariants.
+// buildVariants builds the variants of a planGroup, and appends them to p.allVariants. Tiers must be
+// built before overrides, which may apply on top of them.
 func (p *Policy) buildVariants(kind string, plans map[string]Plan) map[string]*Policy {
 	if len(plans) == 0 {
 		return nil
@@ -143,12 +142,12 @@ func (p *Policy) buildVariants(kind string, plans map[string]Plan) map[string]*P
 		v := p.withPlan(plan)
 		v.variant, v.label = len(p.allVariants), kind+" "+value
 		if kind == "tier" && p.attrs[TierAttribute].Hash {
-			v.label = "a secret tier"
+			v.label = "a secret tier" // labels are displayed
 		}
 		p.allVariants = append(p.allVariants, v)
 		if kind == "override" {
 			v.fileOverride = v
-			if plan.KeepOthers {
+			if plan.KeepOthers { // the limits that it keeps depend on the request's tier
 				v.tiers = p.buildTierVariants(plan, v)
 			}
 			value, _ = canonicalOverrideKey(p.parts, value)
@@ -175,7 +174,8 @@ func (p *Policy) buildTierVariants(overridePlan Plan, override *Policy) map[stri
 		v.variant = len(p.allVariants)
 		v.label = override.label + ", over " + tier.label
 		v.fileOverride = override
-		p.allVariants, all[value] = append(p.allVariants, v), v
+		p.allVariants = append(p.allVariants, v)
+		all[value] = v
 	}
 	return all
 }
@@ -213,12 +213,28 @@ func (p *Policy) compileLimits() {
 		len(p.units) == 1 && p.units[0] == Requests
 }
 
-// union returns the limits of the selected part across all variants, keeping the first limit of
-// each name.
-func (p *Policy) union(shadow, inFlight bool) (all []Limit) {
+// A partKind identifies one of the four parts of a variant.
+type partKind uint8
+
+const (
+	enforcedPart       partKind = iota // see Policy.Enforced
+	shadowPart                         // see Policy.Shadowed
+	inFlightPart                       // see Policy.InFlight
+	shadowInFlightPart                 // see Policy.ShadowedInFlight
+)
+
+func (k partKind) isShadow() bool   { return k == shadowPart || k == shadowInFlightPart }
+func (k partKind) isInFlight() bool { return k == inFlightPart || k == shadowInFlightPart }
+
+func (l *Limit) isIn(k partKind) bool {
+	return l.Shadow == k.isShadow() && l.InFlight == k.isInFlight()
+}
+
+// union returns the limits that any variant has in a part, keeping the first limit of each name.
+func (p *Policy) union(kind partKind) (all []Limit) {
 	for _, v := range p.allVariants {
 		for _, l := range v.Limits {
-			if l.isIn(shadow, inFlight) && !slices.ContainsFunc(all, func(m Limit) bool { return m.Name == l.Name }) {
+			if l.isIn(kind) && !slices.ContainsFunc(all, func(m Limit) bool { return m.Name == l.Name }) {
 				all = append(all, l)
 			}
 		}
@@ -226,26 +242,21 @@ func (p *Policy) union(shadow, inFlight bool) (all []Limit) {
 	return all
 }
 
-// part returns the part of the variant that shadow and inFlight select, or nil if the variant has
-// no such limits.
-//
-// union holds that part's limits across all variants. The result contains all of them in the same
-// order, and marks the ones that this variant does not have (see Lacks). A key therefore has a
-// single group of buckets even if its requests have different tiers, and keeps its usage of a limit
-// that the current tier does not have.
-func (p *Policy) part(union []Limit, shadow, inFlight bool) *Policy {
+// part returns a part of the variant, or nil if the variant has no limits of that kind. union is the
+// result of Policy.union for that kind. The part has all of its limits in that order, with placeholders
+// for those of other variants.
+func (p *Policy) part(kind partKind, union []Limit) *Policy {
 	if len(union) == 0 {
 		return nil
 	}
 	v := *p
 	v.Limits = slices.Clone(union)
-	v.shadow = shadow
-	v.inFlight = inFlight
-	v.hasQueue = inFlight && p.Protect != nil || !shadow && p.queue.enforced
+	v.kind = kind
+	v.hasQueue = kind.isInFlight() && p.Protect != nil || !kind.isShadow() && p.queue.enforced
 	v.lacks = make([]bool, len(union))
 	own := 0
 	for i := range v.Limits {
-		at := slices.IndexFunc(p.Limits, func(l Limit) bool { return l.Name == union[i].Name && l.isIn(shadow, inFlight) })
+		at := slices.IndexFunc(p.Limits, func(l Limit) bool { return l.Name == union[i].Name && l.isIn(kind) })
 		v.lacks[i] = at < 0
 		if at >= 0 {
 			v.Limits[i] = p.Limits[at]
@@ -287,16 +298,13 @@ func (p *Policy) Enforced() *Policy { return p.enforcedRates }
 // space.
 func (p *Policy) Shadowed() *Policy { return p.shadowRates }
 
-// isIn reports whether the limit belongs to the part of a variant that shadow and inFlight select.
-func (l *Limit) isIn(shadow, inFlight bool) bool { return l.Shadow == shadow && l.InFlight == inFlight }
-
 // allEnforced returns the limits of all variants, except shadow limits and the learned limit.
 func (p *Policy) allEnforced() []Limit {
-	return slices.Concat(p.union(false, false), withoutLearned(p.union(false, true)))
+	return slices.Concat(p.union(enforcedPart), withoutLearned(p.union(inFlightPart)))
 }
 
 // unionProblem describes what is wrong with the limits of all variants taken together, or returns
-// "". All limits must be named.
+// "". They share a group of buckets, so MaxLimits bounds their union. All limits must be named.
 func (p *Policy) unionProblem() string {
 	names, differ := map[string]bool{}, false
 	for _, l := range p.Limits {
