@@ -7,8 +7,10 @@ import (
 	"slices"
 )
 
-// Usage, overrides and balances are stored under the names of a policy and of its limits. After a rename
-// they stay where they are: Formerly is the stored name, and Name is only what people see.
+// Usage, overrides and balances are stored under a hash of the names of a policy and of its limit,
+// so a rename cannot move them. Instead each has two names: Formerly, if set, is the stored name,
+// and Name is only what people see. A name may have only one meaning, current or stored: otherwise
+// two policies, or two limits of a policy, would share their state.
 
 // StoredName returns the name under which the policy's state is stored.
 func (p *Policy) StoredName() string { return cmp.Or(p.Formerly, p.Name) }
@@ -38,11 +40,12 @@ func (s *Set) Successor(p *Policy) *Policy {
 	if s == nil || p == nil {
 		return nil
 	}
-	// A policy that has this name, but is stored under another, does not have p's state.
-	if q := cmp.Or(s.renamed[p.StoredName()], s.byName[p.StoredName()]); q != nil && q.StoredName() == p.StoredName() {
-		return q
+	stored := p.StoredName()
+	q := cmp.Or(s.renamed[stored], s.byName[stored])
+	if q == nil || q.StoredName() != stored { // q may have taken the name, but is stored under another
+		return nil
 	}
-	return nil
+	return q
 }
 
 // limitLists returns the limits of the policy, and those of each tier and override.
@@ -56,19 +59,22 @@ func (p *Policy) limitLists() [][]Limit {
 	return lists
 }
 
-// formerLimitNames returns the stored name of each renamed limit. An unnamed limit is renamed with its policy.
+// formerLimitNames returns the stored name of each renamed limit, by its current name.
 func (p *Policy) formerLimitNames() map[string]string {
 	var stored map[string]string
 	for _, limits := range p.limitLists() {
-		former := namedLimits(p.StoredName(), limits)
+		// An unnamed limit is named after its policy, and so is renamed with it.
+		beforeRename := namedLimits(p.StoredName(), limits)
 		for i, l := range namedLimits(p.Name, limits) {
-			// A former name needs to be written in only one of the lists that have the limit.
-			if name := cmp.Or(l.Formerly, stored[l.Name], former[i].Name); name != l.Name {
-				if stored == nil {
-					stored = map[string]string{}
-				}
-				stored[l.Name] = name
+			// Formerly needs to be written in only one of the lists that have the limit.
+			name := cmp.Or(l.Formerly, stored[l.Name], beforeRename[i].Name)
+			if name == l.Name {
+				continue
 			}
+			if stored == nil {
+				stored = map[string]string{}
+			}
+			stored[l.Name] = name
 		}
 	}
 	return stored
@@ -86,18 +92,18 @@ func (s *Set) renameProblem(p *Policy) string {
 				"give one of them another name", quoted(other.Name), quoted(p.Formerly))
 		}
 	}
-	users := map[string]string{} // by each name and stored name
+	usedBy := map[string]string{} // from a current or stored name to the current name of its limit
 	for _, l := range slices.Concat(p.limitLists()...) {
 		stored := p.StoredLimitName(l.Name)
-		if l.Formerly != "" && l.Formerly != stored {
+		if l.Formerly != "" && l.Formerly != stored { // another list has given it a different one
 			return fmt.Sprintf("limit %s has two former names: write formerly only once", quoted(l.Name))
 		}
 		for _, name := range []string{l.Name, stored} {
-			if other := users[name]; other != "" && other != l.Name {
+			if other := usedBy[name]; other != "" && other != l.Name {
 				return fmt.Sprintf("the limits %s and %s both use the name %s, and cannot share its state: "+
 					"give one of them another name", quoted(other), quoted(l.Name), quoted(name))
 			}
-			users[name] = l.Name
+			usedBy[name] = l.Name
 		}
 	}
 	return ""
