@@ -64,7 +64,7 @@ func (l *Owner) checkInTurn(g *bucket.Group, now bucket.Instant, r *requester, c
 		l.takeTurn(g, now, r, cost, a)
 	}
 	if a.Deny.For > 0 { // allow for a faster clock at the client
-		r.client.turn, r.client.turnCost = now+bucket.Instant(a.Deny.For-a.Deny.For/burnSlack), cost
+		r.client.turn, r.client.turnCost = now+bucket.Instant(a.Deny.For-a.Deny.For/driftDivisor), cost
 	}
 	r.wait = a.Deny.For + Idle // it may ask only once or twice a second
 }
@@ -126,4 +126,4 @@ func (l *Owner) SendAway(now bucket.Instant, who, home string) time.Duration {
 }
 
 // qualifies reports whether a requester gets leases.
-func (l *Owner) qualifies(r *requester) bool { return l.terms.qualifiesAs(r.client != nil, r.demand) }
+func (l *Owner) qualifies(r *requester) bool { return l.terms.qualifies(r.client != nil, r.demand) }

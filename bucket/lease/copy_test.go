@@ -61,7 +61,7 @@ func TestCopyBurnsLater(t *testing.T) {
 	old.gets(t, sec, "a", 50)
 	const there = 100 * sec
 	l := old.copied(t, sec+500*ms, there, ID{Epoch: 2})
-	ends := there + bucket.Instant(Burn) - 500*ms
+	ends := there + bucket.Instant(OwnerTTL) - 500*ms
 	l.Refill(&l.g, ends-1)
 	if l.Out() != 50 {
 		t.Errorf("%d is out before the end", l.Out())
@@ -99,7 +99,7 @@ func TestCopyOfOwnLease(t *testing.T) {
 	if mine := l.local.Left(later); mine == 0 || l.Held(localName) != had+mine+l.local.spent {
 		t.Errorf("the new owner's callers have %d, and %d is out to nobody and them", mine, l.Held(localName))
 	}
-	l.Refill(&l.g, there+bucket.Instant(Burn))
+	l.Refill(&l.g, there+bucket.Instant(OwnerTTL))
 	if l.Burned() < had {
 		t.Errorf("%d burned, want the %d of the old owner's callers", l.Burned(), had)
 	}

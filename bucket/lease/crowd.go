@@ -41,7 +41,7 @@ func (l *Owner) regroup(now bucket.Instant) {
 		}
 	}
 	for i := len(l.requesters) - 1; i >= 0; i-- {
-		if !l.requesters[i].present(now - bucket.Instant(Burn)) {
+		if !l.requesters[i].present(now - bucket.Instant(OwnerTTL)) {
 			l.evict(i)
 		}
 	}

@@ -41,7 +41,7 @@ func (l *Ledger) Hold(
 	if d, which = g.TakeEach(now, 0, costs); !d.Allowed {
 		return d, which
 	}
-	h := hold{id: id, costs: slices.Clone(costs), cost: slices.Max(costs), taken: now, expires: now + burnAfter(life)}
+	h := hold{id: id, costs: slices.Clone(costs), cost: slices.Max(costs), taken: now, expires: now + ownerTTL(life)}
 	for _, s := range g.States { // a state that has seen a later instant records the cost then
 		h.taken = max(h.taken, s.Last)
 	}
@@ -55,7 +55,7 @@ func (l *Ledger) Hold(
 // window boundary.
 func HoldLife(g *bucket.Group, now bucket.Instant, life time.Duration) time.Duration {
 	edge := g.Edge(now)
-	return min(life, edge-edge/(burnSlack+1)-1)
+	return min(life, edge-edge/(driftDivisor+1)-1)
 }
 
 // Commit consumes the tokens of a hold. It returns false if the hold is unknown, as when it was

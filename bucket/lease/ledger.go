@@ -206,20 +206,20 @@ func (l *Ledger) Request(
 	e := &l.entries[i]
 	e.left += tokens
 	l.outstanding += tokens
-	e.expires = max(e.expires, now+burnAfter(ttl))
+	e.expires = max(e.expires, now+ownerTTL(ttl))
 	l.noteExpiry(e.expires)
 	e.number = r.Number
 	e.answer = Answer{Number: r.Number, Lease: e.lease, Tokens: tokens, TTL: ttl}
 	return &e.answer, true
 }
 
-// burnAfter returns how long the owner keeps a lease with the given ttl. The holder counts from
+// ownerTTL returns how long the owner keeps a lease with the given ttl. The holder counts from
 // when it sent the request, so the lease expires there first, even with a slow clock.
-func burnAfter(ttl time.Duration) bucket.Instant { return bucket.Instant(ttl + ttl/burnSlack) }
+func ownerTTL(ttl time.Duration) bucket.Instant { return bucket.Instant(ttl + ttl/driftDivisor) }
 
-// burnSlack allows for clock drift: the owner keeps a lease for 1/burnSlack (3.1%) longer than its
+// driftDivisor allows for clock drift: the owner keeps a lease for 1/driftDivisor (3.1%) longer than its
 // TTL. Two clocks that are each off by 1% differ by at most 2.1%.
-const burnSlack = 32
+const driftDivisor = 32
 
 // applyReport subtracts reported spending from a lease. Reports are cumulative, so a duplicate or
 // late one has no effect.

@@ -175,8 +175,8 @@ func TestLedger(t *testing.T) {
 		if n := o.Held("a"); n != 8 {
 			t.Errorf("it may have %d, want 8: both processes may be there", n)
 		}
-		o.Refill(&o.g, burnAfter(TTL))
-		o.has(t, burnAfter(TTL), 3, 2)
+		o.Refill(&o.g, ownerTTL(TTL))
+		o.has(t, ownerTTL(TTL), 3, 2)
 	})
 	t.Run("I4 an id is never used again", func(t *testing.T) {
 		o := owns(perSec(0, 10))

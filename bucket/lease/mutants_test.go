@@ -5,7 +5,7 @@ const (
 	refillLoop = "			l.fill(g, l.nextExpiry)\n			l.expire(g, l.nextExpiry)\n"
 	closes     = "!p.alive(now) || p.held != 0 || p.waiting"
 	commits    = "func (p *Holder) Commit(now bucket.Instant, h Hold) bool {\n"
-	burns      = "return bucket.Instant(ttl + ttl/burnSlack)"
+	burns      = "return bucket.Instant(ttl + ttl/driftDivisor)"
 )
 
 // mutants break one rule each. DESIGN.md describes the accounting rules.
@@ -36,8 +36,8 @@ var mutants = []mutant{
 		{"ledger.go", burns, "return bucket.Instant(ttl)"},
 	}},
 	{"a renewal that the ledger does not extend", model + "lease", []edit{
-		{"ledger.go", "e.expires = max(e.expires, now+burnAfter(ttl))", `if e.expires == 0 {
-		e.expires = now + burnAfter(ttl)
+		{"ledger.go", "e.expires = max(e.expires, now+ownerTTL(ttl))", `if e.expires == 0 {
+		e.expires = now + ownerTTL(ttl)
 	}`},
 	}},
 	{"return without ledger check", model + "lease", []edit{

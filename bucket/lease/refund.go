@@ -16,7 +16,7 @@ func (l *Ledger) RefundOnReport(g *bucket.Group, now bucket.Instant, j int, toke
 		l.early = &earlyRefunds{tokens: make([]int64, len(g.States))}
 	}
 	l.early.tokens[j] = min(l.early.tokens[j]+tokens, l.Lent())
-	l.early.expires = now + burnAfter(TTL)
+	l.early.expires = now + ownerTTL(TTL)
 }
 
 // applyEarlyRefunds follows a report of spent tokens.

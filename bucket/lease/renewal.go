@@ -31,7 +31,7 @@ func (b *Borrower) Due(now bucket.Instant, roundTrip time.Duration, forwarding b
 	}
 	demand := b.demand.at(now)
 	if b.alive(now) {
-		unwanted := now-b.used > bucket.Instant(Idle) || b.left == 0 && !b.Terms.qualifiesAs(b.demand.client, demand)
+		unwanted := now-b.used > bucket.Instant(Idle) || b.left == 0 && !b.Terms.qualifies(b.demand.client, demand)
 		switch {
 		case b.held == 0 && unwanted:
 			return Return
@@ -46,7 +46,7 @@ func (b *Borrower) Due(now bucket.Instant, roundTrip time.Duration, forwarding b
 	}
 	wanted := forwarding || b.hadLease && now-b.used <= bucket.Instant(Idle) &&
 		float64(b.Left(now)) <= max(1, lowWater*tokensIn(demand.Tokens, roundTrip))
-	if wanted && b.Terms.qualifiesAs(b.demand.client, demand) { // tested last because it is the slowest
+	if wanted && b.Terms.qualifies(b.demand.client, demand) { // tested last because it is the slowest
 		return Renewal
 	}
 	return Nothing

@@ -6,27 +6,32 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 )
 
-// Parameters that size and pace leases. DESIGN.md describes the trade-offs.
+// Parameters that size and pace leases. Safety depends on none of them: see Ledger.
 const (
-	// TTL is the lifetime of a lease. It bounds over-admission only for a paused holder, so it can
-	// be long enough to ride out network trouble. Unused tokens are returned sooner, after Idle.
+	// TTL is the lifetime of a lease at its holder. A shorter one causes needless renewals and
+	// tolerates less network trouble. With a longer one, a crashed holder's tokens are missing for longer.
 	TTL = 2 * time.Second
-	// Burn is how long after its last grant the owner writes a lease off.
-	Burn = TTL + TTL/burnSlack
-	// Target is how long the tokens of one grant should last.
+	// OwnerTTL is how long after its last grant the owner writes a lease off.
+	OwnerTTL = TTL + TTL/driftDivisor
+	// Target is how long the tokens of one grant should last. A lower value halves the local decisions
+	// at light load, and a higher one leaves more tokens idle at holders.
 	Target = 200 * time.Millisecond
 	// Idle is how long a holder keeps an unused lease before returning it.
 	Idle = 2 * Target
-	// DenyMax bounds the duration of a deny lease.
+	// DenyMax bounds the duration of a deny lease. A lower value costs messages. With 5 s, a limit of
+	// 1/s would lose 6% of its tokens.
 	DenyMax = time.Second
 	// HeldDeny bounds the duration of a deny lease while held tokens may still be released.
 	HeldDeny = 10 * time.Millisecond
 	// MinChecks is the number of checks per Target from which a node gets a lease: 50 per second.
+	// For fewer, renewals would cost about as many messages as they save.
 	MinChecks = 10
+	// At most 1/leaseDivisor of the capacity is leased. Less means smaller leases and more messages.
+	// More means more checks that are denied while tokens are idle at other holders.
+	leaseDivisor = 4
 
 	minPace        = 5 * time.Millisecond  // lower bound of Terms.Pace
 	minLife        = 20 * time.Millisecond // shorter leases are not granted
-	leaseDivisor   = 4                     // at most a quarter of the capacity is leased
 	reserveDivisor = 20                    // a twentieth of the capacity is kept for forwarded checks
 	paceDivisor    = 8                     // Terms.Pace is an eighth of the time to refill the bucket
 	grantHeadroom  = 1.25                  // grants exceed the measured demand by this factor
@@ -34,11 +39,13 @@ const (
 	lowWater       = 3                     // renew when the balance lasts for this many round trips
 )
 
-// Terms are the lease parameters that follow from a group's limits.
+// Terms are the lease parameters that follow from a group's limits. A grant takes the same number of
+// tokens from every limit, so the tightest one sets them.
 type Terms struct {
 	// Capacity is the smallest burst, or 0 if the limits cannot be leased.
 	Capacity int64
-	// Pace is the time between a holder's renewals while the bucket is nearly empty.
+	// Pace is the time between a holder's renewals while the bucket is nearly empty. It is a fraction
+	// of the time to refill, because a bucket that fills up between two grants wastes its refill.
 	Pace time.Duration
 }
 
@@ -58,29 +65,29 @@ func TermsOf(limits []bucket.Limit) Terms {
 	return t
 }
 
-// canLease reports whether the bucket is large enough to lease to a requester with the mean cost of
-// d.
-func (t Terms) canLease(d Demand) bool { return float64(t.Capacity) >= 4*MinChecks*d.cost() }
+// canLease reports whether the leasable part of the bucket covers MinChecks at the mean cost of d.
+func (t Terms) canLease(d Demand) bool { return float64(t.Capacity) >= leaseDivisor*MinChecks*d.cost() }
 
 // Lendable returns how many tokens may be leased at a time. It is 0 for a small bucket.
 func (t Terms) Lendable() int64 {
-	if !t.canLease(Demand{}) {
+	if !t.canLease(Demand{}) { // not even at a cost of 1
 		return 0
 	}
 	return t.Capacity / leaseDivisor
 }
 
-// qualifies reports whether a node with demand d gets leases.
-func (t Terms) qualifies(d Demand) bool {
-	return t.canLease(d) && d.Checks*Target.Seconds() >= MinChecks
+// qualifies reports whether a requester with demand d gets leases. The threshold is lower for a client,
+// because its call costs more than a message between nodes.
+func (t Terms) qualifies(isClient bool, d Demand) bool {
+	threshold := float64(MinChecks)
+	if isClient {
+		threshold = minClientChecks
+	}
+	return t.canLease(d) && d.Checks*Target.Seconds() >= threshold
 }
 
-// qualifiesAs is like qualifies, but applies the lower threshold for clients if client is set.
-func (t Terms) qualifiesAs(client bool, d Demand) bool {
-	return t.qualifies(d) || client && t.canLease(d) && d.Checks*Target.Seconds() >= minClientChecks
-}
-
-// isExpensive reports whether a cost is so high that leases could starve it.
+// isExpensive reports whether a cost exceeds what is kept for forwarded checks, so that leases could
+// starve it.
 func (t Terms) isExpensive(cost int64) bool { return cost > t.Capacity/reserveDivisor }
 
 // refillRate returns a limit's rate in tokens per second, or 0 for a window. It is used only for
@@ -92,5 +99,4 @@ func refillRate(l bucket.Limit) float64 {
 	return float64(l.Count) / l.Per.Seconds()
 }
 
-// tokensIn returns the tokens that a rate yields in d.
 func tokensIn(rate float64, d time.Duration) float64 { return rate * d.Seconds() }

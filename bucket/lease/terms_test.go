@@ -43,7 +43,7 @@ func TestLeaseThreshold(t *testing.T) {
 		{"dear checks of a large bucket", 400, Demand{Tokens: 1000, Checks: 100}, true},
 	}
 	for _, tt := range tests {
-		if got := (Terms{Capacity: tt.capacity}).qualifies(tt.demand); got != tt.want {
+		if got := (Terms{Capacity: tt.capacity}).qualifies(false, tt.demand); got != tt.want {
 			t.Errorf("%s: %v", tt.name, got)
 		}
 		l := lendsAt(sec, perSec(tt.capacity, tt.capacity))

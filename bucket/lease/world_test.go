@@ -20,10 +20,10 @@ const (
 // tick is the time between two moments. It is a little longer than the life of one tick that leases and holds are
 // given, by just what their owner waits in addition: so a lease of n ticks dies with its holder before, and burns at
 // its owner at, the n-th tick after the grant, and there is no slack in which a mistake could hide.
-const tick = (burnSlack + 1) * time.Millisecond
+const tick = (driftDivisor + 1) * time.Millisecond
 
 // lives is the life of something that its owner gives up after this many ticks.
-func lives(ticks int) time.Duration { return time.Duration(ticks) * burnSlack * time.Millisecond }
+func lives(ticks int) time.Duration { return time.Duration(ticks) * driftDivisor * time.Millisecond }
 
 // world is one moment: the real machines at both ends, every message ever sent, and the oracle.
 type world struct {

@@ -79,7 +79,7 @@ func TestMoveKeepsCounts(t *testing.T) {
 	l := newLending(t, perSecond(1000, 1000))
 	now := l.heat("b")
 	lent := l.borrow("b", 1, now).Tokens
-	now += bucket.Instant(lease.Burn)
+	now += bucket.Instant(lease.OwnerTTL)
 	l.borrow("b", 2, now)
 	if n := l.tb.Stats().Leases.Burned; n != lent {
 		t.Fatalf("%d burned of %d", n, lent)
@@ -123,8 +123,8 @@ func TestClear(t *testing.T) {
 	l := newLending(t, perSecond(1000, 1000))
 	now := l.heat("b")
 	lent := l.borrow("b", 1, now).Tokens
-	l.tb.Sweep(1, now+bucket.Instant(lease.Burn))
-	l.borrow("b", 2, now+bucket.Instant(lease.Burn))
+	l.tb.Sweep(1, now+bucket.Instant(lease.OwnerTTL))
+	l.borrow("b", 2, now+bucket.Instant(lease.OwnerTTL))
 	pair := intern(t, l.tb.limits, tenPerHour, bucket.Limit{Burst: 5})
 	for k := range uint64(100) {
 		l.tb.Take(1, idOf(k), pair, now, 3)

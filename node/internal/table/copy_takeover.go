@@ -16,7 +16,7 @@ type ownerLoss struct {
 }
 
 // reserveEnd returns the time by which every lease of the lost owner has expired.
-func (o *ownerLoss) reserveEnd() bucket.Instant { return o.at + bucket.Instant(lease.Burn) }
+func (o *ownerLoss) reserveEnd() bucket.Instant { return o.at + bucket.Instant(lease.OwnerTTL) }
 
 func startsEmpty(l *bucket.Limit) bool { return l.OwnerLoss == bucket.LossEmpty }
 
@@ -90,7 +90,7 @@ func (t *Table) endReserve(p *partition, now bucket.Instant) {
 
 // TakenOver applies each limit's OwnerLoss rule to a partition, which holds the newest available
 // replica and is about to be opened. With bucket.LossReplica a bucket is unchanged. With LossFull
-// it is refilled, except for outstanding tokens. With LossEmpty it is emptied, and for lease.Burn
+// it is refilled, except for outstanding tokens. With LossEmpty it is emptied, and for lease.OwnerTTL
 // the most that an owner can lease counts as outstanding, because the replica may not know of all
 // leases.
 //
@@ -135,6 +135,6 @@ func (p *partition) importLoss(at, now bucket.Instant) {
 	if p.loss.known && at <= p.loss.at {
 		return
 	}
-	p.loss = ownerLoss{at: at, known: true, reserved: now < at+bucket.Instant(lease.Burn)}
+	p.loss = ownerLoss{at: at, known: true, reserved: now < at+bucket.Instant(lease.OwnerTTL)}
 	p.updateReady()
 }

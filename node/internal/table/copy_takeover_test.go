@@ -139,7 +139,7 @@ func TestLimitRaisedBeforeLoss(t *testing.T) {
 // in the way does not count afterwards, even if nobody looked meanwhile.
 func TestReserveAfterLoss(t *testing.T) {
 	const lost, ms = second, bucket.Instant(time.Millisecond)
-	const ends = lost + bucket.Instant(lease.Burn)
+	const ends = lost + bucket.Instant(lease.OwnerTTL)
 	for name, begin := range map[string]func(l *lending) bucket.ID{
 		"known":      func(l *lending) bucket.ID { return l.id },
 		"never seen": func(*lending) bucket.ID { return idOf(9) },
@@ -193,7 +193,7 @@ func TestTakenOverHot(t *testing.T) {
 		if got := l.tb.Stats().Leases.Out; got != out+reserve {
 			t.Errorf("%v: %d is out, want the %d lent and a reserve of %d", rule, got, out, reserve)
 		}
-		now += bucket.Instant(lease.Burn)
+		now += bucket.Instant(lease.OwnerTTL)
 		l.has(l.id, now, level)
 		if s := l.tb.Stats().Leases; s.Out != 0 || s.Burned != out+reserve {
 			t.Errorf("%v: %+v in the end", rule, s)

@@ -94,7 +94,7 @@ func TestChangedByLeases(t *testing.T) {
 	l.changed("looked at")
 	l.borrow("c", 3, now+second)
 	l.changed("lent once more", l.id)
-	now += bucket.Instant(lease.Burn)
+	now += bucket.Instant(lease.OwnerTTL)
 	for name, look := range map[string]func(){
 		"look":  func() { l.tb.Look(1, l.id, l.g, now, 1) },
 		"lent":  func() { l.tb.Lent(now) },
@@ -114,7 +114,7 @@ func TestChangedByLeases(t *testing.T) {
 			Number: lease.Number{Incarnation: 2, Seq: uint64(now)}, Demand: lease.Demand{Tokens: 500, Checks: 500},
 		})
 		l.tb.Changed(1, nil)
-		now += bucket.Instant(lease.Burn)
+		now += bucket.Instant(lease.OwnerTTL)
 	}
 	l.tb.Take(1, l.id, l.g, now, 1)
 	l.changed("a caller here", l.id)

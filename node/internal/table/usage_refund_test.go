@@ -238,7 +238,7 @@ func TestRefundAfterLeaseOrHold(t *testing.T) {
 				t.Fatal("nothing was lent")
 			}
 		}, func(_ *lending, now bucket.Instant) bucket.Instant {
-			return now + bucket.Instant(lease.Burn) + second/100
+			return now + bucket.Instant(lease.OwnerTTL) + second/100
 		}},
 		{"a lease whose tokens are reported", func(l *lending, now bucket.Instant) {
 			lent = l.borrow("b", 1, now)
@@ -264,7 +264,7 @@ func TestRefundAfterLeaseOrHold(t *testing.T) {
 				t.Fatal(held, err)
 			}
 		}, func(_ *lending, now bucket.Instant) bucket.Instant {
-			return now + bucket.Instant(lease.Burn) + second/100
+			return now + bucket.Instant(lease.OwnerTTL) + second/100
 		}},
 	} {
 		l := newLending(t, perSecond(200, 1000))
