@@ -2,11 +2,9 @@
 // nodes that request them, so that those nodes can decide locally.
 //
 // Both ends are state machines that take the time and messages as input, and return messages. The
-// owner of a group has a [Owner], which sizes leases, on top of a [Ledger], which accounts for
-// them. Leased tokens are outstanding: they count against the bucket's capacity until they are
-// reported as spent, returned, or burned (written off when the lease expires). So lost, duplicated
-// or delayed messages and crashed holders never cause over-admission. DESIGN.md has the invariants
-// and the proof.
+// owner of a group has an [Owner], which sizes leases, on top of a [Ledger], which accounts for
+// them. Lost, duplicated or delayed messages and crashed holders never cause over-admission: Ledger
+// has the invariants and the proof. DESIGN.md has the rules for sizing, and the cost of leases.
 //
 // A holder has a [Borrower] for each group, which decides when to renew, on top of a [Holder], which
 // holds the balance of the lease.

@@ -13,9 +13,47 @@ import (
 // together: the caller passes the same states to every method, and must not refill them in any
 // other way while tokens are outstanding.
 //
-// Outstanding tokens count against the capacity: for every limit, level + outstanding <= burst at
-// all times. Also, each token is in only one place. Together these invariants rule out
-// over-admission; see DESIGN.md for the proof.
+// Leasing is escrow. A grant moves tokens from the bucket into a lease, where they are outstanding.
+// They leave it in one of three ways: a report marks them as spent, a return puts them back, or the
+// lease expires and they burn. To burn is to be written off: the tokens may have been spent, so the
+// bucket does not get them back.
+//
+// # Invariants
+//
+// Each holds for every limit, where C and R are its burst and rate, b is its level, and O its
+// outstanding tokens. Tests refer to them as I1 to I10.
+//
+//  1. b + O <= C at all times. The bucket refills only up to C - O.
+//  2. A token is in one place: the bucket, one live lease, a hold, or spent.
+//  3. A holder spends only its balance, and only before its deadline.
+//  4. The holder numbers requests, and the owner numbers leases. While a lease lives, a duplicate
+//     request gets the same answer, and an older one gets none. A request that does not name the lease
+//     in the ledger opens a new one, and the old one burns. A holder accepts only the answer to its
+//     pending request, and first drops its balance if that names another lease.
+//  5. A return is a lease's last message: no tokens are held, and no request is pending.
+//  6. A lease expires at the holder first, whatever the delay: see ownerTTL.
+//  7. Lease IDs carry an epoch, for fencing. A holder ignores an epoch below the highest it has seen.
+//  8. At most C/4 is leased, unless a limit was just lowered. Sizing ensures this, and the proof
+//     does not need it.
+//  9. A report is final: reported tokens never return to a holder, and corrections are idempotent
+//     settlements at the owner. Tokens held for an undecided check are not reported, and are committed
+//     before the deadline or not at all.
+//  10. No lease or hold crosses a window boundary (see [HoldLife]), and no lease crosses the point at
+//     which a quota starts to count overage.
+//
+// # Why leases never over-admit
+//
+// Let e be the tokens that can be spent right now, anywhere: b plus the holders' real balances. Those
+// are at most O, because spending is reported late. Grants, returns, reports and burns never raise e,
+// and spending lowers it by the amount spent. Only refill raises it, by at most R per second, and
+// invariant 1 keeps it at or below C. So an interval of length t admits at most C + R·t, whichever
+// messages are lost, delayed, duplicated or reordered. The lifetime of a lease is not in this bound.
+//
+// # Rejected alternatives
+//
+// If the bucket refilled up to C regardless of O, it and the holders could together admit more than
+// a burst. If holders chose lease IDs, a duplicate request could reopen a closed lease. If a restarted
+// holder took over its former entry, its old process could spend the same tokens.
 type Ledger struct {
 	// Last is the ID of the newest lease. Initialize it to a value that no earlier ledger of the
 	// group has exceeded.
@@ -30,9 +68,7 @@ type Ledger struct {
 	nextExpiry  bucket.Instant // nothing expires before this; meaningless without entries or holds
 }
 
-// An entry is the lease of one incarnation of a holder. A restarted holder does not know its former
-// lease, but its old process may still be spending it. So each incarnation has its own entry, and
-// the old one expires normally.
+// An entry is the lease of one incarnation of a holder. After a restart, the old one expires normally.
 type entry struct {
 	holder  string
 	lease   ID
@@ -213,12 +249,12 @@ func (l *Ledger) Request(
 	return &e.answer, true
 }
 
-// ownerTTL returns how long the owner keeps a lease with the given ttl. The holder counts from
-// when it sent the request, so the lease expires there first, even with a slow clock.
+// ownerTTL returns how long the owner keeps a lease with the given ttl, from when it answers. The holder
+// counts from when it first sent the request, so the lease expires there first, even with a slow clock.
 func ownerTTL(ttl time.Duration) bucket.Instant { return bucket.Instant(ttl + ttl/driftDivisor) }
 
-// driftDivisor allows for clock drift: the owner keeps a lease for 1/driftDivisor (3.1%) longer than its
-// TTL. Two clocks that are each off by 1% differ by at most 2.1%.
+// driftDivisor allows for clock drift: the owner keeps a lease for 1/32 (3.1%) longer than its TTL.
+// Two clocks that are each off by 1% differ by at most 2.1%.
 const driftDivisor = 32
 
 // applyReport subtracts reported spending from a lease. Reports are cumulative, so a duplicate or

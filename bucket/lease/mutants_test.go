@@ -8,7 +8,7 @@ const (
 	burns      = "return bucket.Instant(ttl + ttl/driftDivisor)"
 )
 
-// mutants break one rule each. DESIGN.md describes the accounting rules.
+// mutants break one rule each. Ledger lists the invariants.
 var mutants = []mutant{
 	{"a lease outlives its window", "TestWindowEdge", []edit{
 		{"owner.go", "return HoldLife(g, now, TTL)", "return TTL"},

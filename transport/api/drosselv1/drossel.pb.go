@@ -2526,7 +2526,7 @@ func (*CancelResponse) Descriptor() ([]byte, []int) {
 }
 
 // LeaseRequest is the Go client's request about a check that it decides locally. The rules that a
-// lease holder must follow are in bucket/lease/DESIGN.md. Times are durations in nanoseconds.
+// lease holder must follow are in bucket/lease/ledger.go. Times are durations in nanoseconds.
 type LeaseRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The check. Its cost is used only with a turn.
