@@ -95,7 +95,7 @@ func (s *Shortcuts) learnDenial(k *key, a bucket.Decision, limit int) {
 }
 
 // startFlooded calls start for the legs whose keys are being flooded. If one of them is denied at once,
-// so is the request, and the other legs abstain instead of asking their owners.
+// so is the request, and the other legs do not ask their owners.
 func (s *Shortcuts) startFlooded(a *attempt, now bucket.Instant, start func(*leg)) {
 	if a.isGroup { // each of its requests needs the answers of its own legs
 		return
@@ -122,7 +122,7 @@ func (s *Shortcuts) startFlooded(a *attempt, now bucket.Instant, start func(*leg
 			l.started = true
 			l.state = keyDecided
 			l.unwatched = true
-			l.abstain()
+			l.admitUnchecked()
 		}
 	}
 }

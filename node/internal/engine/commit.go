@@ -66,8 +66,9 @@ func (e *Engine) concludeAttempt(a *attempt, out outcome, d *policy.Decision) {
 	e.conclude(a.legs, out, d)
 }
 
-// A leg is one key of a request that has several, waits in a queue, or is booked. It lives on the heap,
-// with its own copy of the request and its own decision.
+// A leg is a participant in the two-phase commit of a request: one key, with one part of a policy's
+// limits. A request with a single key usually needs none, unless it waits in a queue or is booked.
+// A leg lives on the heap, with its own copy of the request and its own decision.
 type leg struct {
 	key
 	part       rules.Part      // which limits of its policy Plan has
@@ -149,9 +150,9 @@ func (ls legs) dropConditions() {
 
 func (l *leg) admits() bool { return l.err == nil && l.d.Allowed }
 
-// abstain makes a leg admit without asking a bucket. Its decision is reported only if no other leg
-// has one.
-func (l *leg) abstain() { l.d = policy.Decision{Allowed: true, Remaining: bucket.MaxTokens} }
+// admitUnchecked makes a leg admit without asking a bucket. Its decision is reported only if no other
+// leg has one.
+func (l *leg) admitUnchecked() { l.d = policy.Decision{Allowed: true, Remaining: bucket.MaxTokens} }
 
 // yieldIfUnlimited gives an unlimited leg the highest Remaining, so that the merged decision describes
 // another leg.

@@ -65,7 +65,7 @@ func (e *Engine) bookAll(ctx context.Context, a *attempt, op booking.Request, nu
 	for i := range ls {
 		ls[i].prepareBooking(op, number, e.cl)
 		if ls[i].Plan.IsStrict() && !ls[i].unlimited { // until it is asked
-			ls[i].abstain()
+			ls[i].admitUnchecked()
 		}
 	}
 	if len(ls) == 1 { // nearly always

@@ -334,7 +334,7 @@ func (e *Engine) holdInRedis(ctx context.Context, ls legs, until time.Duration) 
 		case !l.Plan.IsStrict() || l.unlimited: // Redis does not decide it
 		case denied && (!l.onlyRedis || l.shadow):
 			l.hold = nil
-			l.abstain()
+			l.admitUnchecked()
 		case l.shadow:
 			wg.Go(func() {
 				var lost *strictstore.Unanswered

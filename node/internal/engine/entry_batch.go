@@ -117,7 +117,7 @@ func (e *Engine) batchPlan(
 	}
 	t, err := e.resolve(set, req, d)
 	switch {
-	case err != nil || t.denied || t.inline != nil:
+	case err != nil || t.breakerOpen || t.inline != nil:
 		return t.inline, req, err
 	case t.named != nil && t.named.Only != nil && !set.Exempts(req):
 		return t.named.Only.For(req), req, nil

@@ -223,7 +223,7 @@ func (e *Engine) checkMatching(
 		return e.checkKey(ctx, matching[0].Only.For(req), req, d, false)
 	}
 	room := spareLegs.Get().(*legRoom)
-	ls, err := e.locateAll(ctx, set, named, matching, req, false, d, room[:0])
+	ls, err := e.locateMatching(ctx, set, named, matching, req, false, d, room[:0])
 	defer room.recycle(ls)
 	switch {
 	case err != nil || ls == nil:

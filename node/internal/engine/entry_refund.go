@@ -66,7 +66,7 @@ func (e *Engine) refundAcrossRevisions(
 // other keys may not have been charged, and get nothing back.
 func (e *Engine) refundLegs(ctx context.Context, ls legs, req *policy.Request, d *policy.Decision) error {
 	for set := range e.Rules.Former(req.Ago) {
-		former := e.legsUnder(ctx, set, req, false)
+		former := e.formerLegs(ctx, set, req, false)
 		for i := range ls {
 			if l := &ls[i]; !l.Plan.Inline && !former.has(l.ID) {
 				l.notCharged, l.once = true, 0 // nothing is applied, so the owner need not remember it

@@ -83,7 +83,7 @@ func (g *banGate) enforce(ctx context.Context, ls legs, terms *bookingTerms, est
 		default: // its look replaces this answer below; a concurrency limit has no look
 			l.op, l.booking = opLook, nil
 			l.answered = false
-			l.abstain()
+			l.admitUnchecked()
 		}
 		if err != nil {
 			return false, err
@@ -504,8 +504,8 @@ func (g *banGate) finish(ctx context.Context, p *probe) {
 	}
 }
 
-// isNewRequest reports whether a ban can deny the leg. It prevents neither a refund nor the charge of a
+// isBannable reports whether a ban can deny the leg. It prevents neither a refund nor the charge of a
 // past request. Under cost.after, a reservation looks like such a charge until it is booked.
-func (l *leg) isNewRequest(reserves bool) bool {
+func (l *leg) isBannable(reserves bool) bool {
 	return l.op != opRefund && (reserves || !l.isCharge())
 }

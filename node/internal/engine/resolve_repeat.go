@@ -29,7 +29,7 @@ func (e *Engine) matchOriginal(
 	}
 	var revisions []revision
 	for former := range e.Rules.Former(booking.IDWindow + 1) {
-		revisions = append(revisions, revision{former, e.legsUnder(ctx, former, req, reserves)})
+		revisions = append(revisions, revision{former, e.formerLegs(ctx, former, req, reserves)})
 	}
 	if revisions == nil { // the keys and bills have not changed since the oldest possible original
 		return nil, set

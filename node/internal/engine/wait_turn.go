@@ -203,7 +203,7 @@ func (w *wait) describeTurn(q *waiter, turn *protocol.Turn) {
 		q.by = rules.ByOwner
 	}
 	if turn.Verdict == protocol.TurnGiven && turn.Refusal == 0 { // a backend's load means nothing to callers
-		q.abstain()
+		q.admitUnchecked()
 		q.d.Degraded = q.unanswered
 		q.d.DecidedBy = by
 		q.d.Policy = q.Plan.Name
