@@ -2,6 +2,5 @@
 // counter lives at the owner of its key. If a policy names the key (redis_keys), a hit must pass that
 // policy too.
 //
-// The package does not speak the Redis protocol (see transport/resp), and has no fallback: an operation
-// waits for an owner, and fails if there is none.
+// The package does not speak the Redis protocol: see transport/resp.
 package counters

@@ -18,6 +18,30 @@ import (
 )
 
 // A Store applies operations to the counters of a cluster. All methods are safe for concurrent use.
+//
+// [Store.Apply] takes these steps:
+//
+//  1. It groups the operations by key (batch.go). Those of one key travel to its owner as one check,
+//     so they stay in order even when they are retried.
+//  2. The owner applies them under the lock of the partition. Its table stores counters as first-hit
+//     windows, so they need no format of their own for replication or on disk.
+//  3. Hits on keys that a policy names are checked against that policy (policies.go).
+//
+// A failure may deny too much, but never refunds twice: an operation that refunds hits is not retried
+// once it may have been applied. Nor is a policy refunded a hit that it was never charged for.
+// express-rate-limit can refund a request that was denied, so a counter that a policy names records
+// its denied hits for 10 s in its second cell.
+//
+// Three simpler designs do not work:
+//
+//   - Checks instead of counter operations. Libraries read and set counts, count denied hits, go below
+//     zero and extend windows, and a check can do none of that. Replies contain exact counts, so
+//     nothing is leased, and every call goes to the owner.
+//   - A fallback. Half of the libraries do not send their limit, and all have their own handling of a
+//     failed store. So an operation waits for a new owner, and then fails.
+//   - One bucket for the library and the policy. Naming a key in a policy would change its ID and lose
+//     its count, and a key could have only one limit. Separate buckets cost a second hop for keys that
+//     are not leased.
 type Store struct {
 	cl      *cluster.Cluster
 	engine  *engine.Engine
