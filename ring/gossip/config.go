@@ -42,7 +42,7 @@ type Config struct {
 	Seeds []string
 	// Dir, if set, is a directory in which the addresses of members are stored, for when no seed answers.
 	Dir string
-	// Label names the cluster, in 1 to maxLabelBytes. Nodes with a different label are refused.
+	// Label is the --cluster-name, in 1 to maxLabelBytes. Nodes with a different label are refused.
 	Label string
 	// Key encrypts and authenticates gossip with AES-256-GCM. It has 32 bytes and is the same on
 	// every node. If it is nil, gossip is sent in the clear.

@@ -46,7 +46,7 @@ type Config struct {
 	// Values below one lease timeout have no effect.
 	FailureTimeout time.Duration
 	// Heal is how long members that have lost their quorum wait before they recover without the
-	// missing members. If it is 0, they wait forever.
+	// missing members (--recover-after). If it is 0, they wait forever.
 	Heal time.Duration
 	// Settle is how long placement waits after the first of a series of changes of the live members,
 	// so that a burst of changes moves partitions only once.

@@ -19,7 +19,7 @@ type Hello struct {
 	// ID is the node's stable ID, and Boot identifies its incarnation.
 	ID   string
 	Boot uint64
-	// Label names the cluster.
+	// Label names the cluster (--cluster-name).
 	Label string
 	// Fingerprint holds the ring parameters and a hash of the secret, as text. Nodes with equal
 	// fingerprints compute the same ring.
