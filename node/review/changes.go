@@ -66,7 +66,8 @@ const (
 // file name of after, for messages. Either set may be nil.
 //
 // A condition that may take requests away from a billed or durable policy is a loss too, unless it is
-// plainly the same or wider.
+// plainly the same or wider in any spelling: a changed "when", a wider "exempt" or "not", or a policy
+// that replaces it for more requests.
 func Changes(name string, before, after *policy.Set) []Loss {
 	return compare(name, before, after).losses
 }

@@ -11,7 +11,8 @@ import (
 
 // SideEffects returns how an edit changes the balances, periods or costs of existing keys without
 // detaching anything, in source order. Unlike the results of Changes, whose arguments it shares, these
-// fail no command.
+// fail no command. They are higher credits, another "starts" or zone of a quota, removed weights or
+// prices, and another "by" in either.
 func SideEffects(name string, before, after *policy.Set) []policy.Problem {
 	return compare(name, before, after).sideEffects
 }

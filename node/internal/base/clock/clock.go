@@ -39,8 +39,9 @@ func (c *Machine) Ahead() int64 {
 
 // WatchSleep updates the suspended time. The node calls it at least once a second, so after a
 // suspension buckets look too empty for at most a second, and never too full. It calls it ten times
-// a second if membership is dynamic, and twenty times while it holds leases, which may have expired
-// meanwhile. Among concurrent calls, the highest reading wins.
+// a second if membership is dynamic and the cluster is not quiet. It calls it twenty times while it
+// holds leases, so one that expired during a suspension is spent for at most 50 ms. Among concurrent
+// calls, the highest reading wins.
 func (c *Machine) WatchSleep() {
 	if total, ok := c.suspendedTime(); ok {
 		for now := int64(total - c.before); ; {

@@ -8,7 +8,19 @@
 //	the API key                 who are the user, the tenant and the tier?  apikeys.go
 //	the customer's record       which tier and billing day? Suspended?      customers.go
 //
-// Refunds and late charges also pass with a key that has recently stopped working: see finish.go.
+// The limit on invalid keys asks the owner of the client's address about each request with a key. For
+// a valid key that the node has seen, this usually adds no round trip: see [Pending]. A node answers
+// the keys of one address in order, so parallel guesses reveal at most one more key per node.
+//
+// A key's owner may be unreachable, or wait for a disk. The key is then accepted if this node has
+// cached it within apikeys.KeptFor and knows of no change since. Otherwise the request is
+// unavailable. While no node answers at all, middlewares decide by themselves: see
+// transport/internal/undecided.
+//
+// Refunds and late charges reach the former owner of a revoked or expired key for
+// apikeys.FinishWithin (finish.go). Afterwards a refund is an error and a charge is denied, and the
+// former owner is deleted within another hour, or by forget-key. A node that starts after a key has
+// left the policy file may not know it.
 //
 // An [Operation] names each way in which a caller departs from these steps. The lookups in lookup.go
 // serve reports and operator commands, and decide no request.
