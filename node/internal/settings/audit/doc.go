@@ -9,6 +9,12 @@
 // A change never fails because its record cannot be written. The record stays in memory, an error
 // is logged, and the next write includes it.
 //
-// On disk, only the retention period removes records. Memory holds a bounded number of each kind.
-// Beyond that, the records of imports are dropped first, and a record of the gap takes their place.
+// Changes of files, etcd and Consul are recorded under the name of their source, if the node was
+// running. Rejected changes and secrets are not recorded, and hashed attributes appear as "...". An
+// import adds one record for each key that it changes, and only counts the others.
+//
+// On disk, only the retention period (--audit-retention) removes records. Without a disk, or while it
+// is full, memory holds maxInMemory records of each kind, which a crash loses. Beyond that, the
+// records of imports are dropped first, and an audit.gap takes their place, of which drossel audit
+// warns.
 package audit

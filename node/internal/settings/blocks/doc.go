@@ -9,7 +9,12 @@
 //
 // A named list is one record with all its networks, and the latest import or removal wins. Nodes compare
 // the lists without their networks, and fetch those that are newer. Lists are apart from the blocks that
-// were added by hand, and never change those.
+// were added by hand, and never change those. A listed network takes about 30 bytes at each node, or 40
+// for IPv6.
+//
+// All spellings of a network are one block: see [Canonical]. A block of a part of an IPv6 /64 also
+// denies the checks that have only the /64, which is a middleware's default key. That is not so for
+// other masked networks, such as a /24 from Envoy.
 //
 // The package does not deny requests: it passes an [Index] to Config.Use.
 package blocks

@@ -5,6 +5,12 @@
 // Versions with different origins were created independently, for example by nodes on empty disks, and are
 // combined.
 //
+// Combining unites top-ups by payment ID, so a payment counts twice, or is lost, only if one side has
+// forgotten its IDs. A revocation on either side stays, unless the API key is assigned again a week
+// after it. Of other fields, the later version changes those that it has set. Two copies from one
+// backup have one origin, so the later wins, except for top-ups. If a backup is imported into a
+// directory of its own cluster, the larger usage counts.
+//
 // A combined entry keeps the versions that it was made of, so that the result does not depend on the order in
 // which disks return. The next write drops them, and inherits all their origins.
 //
