@@ -10,9 +10,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/cmd/internal/doctor"
-	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/transport/access"
 	"github.com/drossel-dev/drossel/transport/door"
@@ -39,7 +39,7 @@ func Handler(n *node.Node, cfg Config) (http.Handler, error) {
 	if n == nil {
 		return nil, errors.New("there is no node in this process: the daemons serve their own dashboard")
 	}
-	hosts := &nodeapi.HostCheck{Allowed: slices.Clone(cfg.AllowedHosts)}
+	hosts := &api.HostCheck{Allowed: slices.Clone(cfg.AllowedHosts)}
 	if err := hosts.Prepare("admin.Config.AllowedHosts", n.Name()); err != nil {
 		return nil, err
 	}
@@ -51,9 +51,9 @@ func Handler(n *node.Node, cfg Config) (http.Handler, error) {
 		}
 		own = append(own, access.HashOf(token))
 	}
-	routes, _ := nodeapi.Routes(n, own != nil, new(doctor.Probe))
+	routes, _ := api.Routes(n, own != nil, new(doctor.Probe))
 	routes.Logger = cmp.Or(cfg.Logger, slog.Default())
-	api := web.Handler(access.Limiter(n, n), routes)
+	handler := web.Handler(access.Limiter(n, n), routes)
 
 	guard := access.New(access.Config{Now: time.Now, Book: n.Tokens, Learned: n.KnowsTokens, Own: own, Logger: routes.Logger})
 	protected := func(loopback bool) http.Handler {
@@ -62,7 +62,7 @@ func Handler(n *node.Node, cfg Config) (http.Handler, error) {
 				return errNoToken
 			}
 			return hosts.Check(c, needed, true) // the caller is on this machine
-		}}), api)
+		}}), handler)
 	}
 	onLoopback, exposed := protected(true), protected(false)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/cmd/internal/doctor"
-	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
 	"github.com/drossel-dev/drossel/cmd/internal/server"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/overview"
@@ -26,7 +26,7 @@ var responseTypes = []any{
 	node.BlockStatus{},
 	node.BlockListStatus{},
 	node.KeyUsage{}, node.LeasesStatus{}, node.MemberStatus{}, node.PartitionStatus{}, node.Reason{},
-	node.RingStatus{}, node.TokenChange{}, node.UpgradeStatus{}, nodeapi.PolicyResponse{}, nodeapi.TokenResponse{},
+	node.RingStatus{}, node.TokenChange{}, node.UpgradeStatus{}, api.PolicyResponse{}, api.TokenResponse{},
 	overview.Overview{}, policy.APIKey{}, policy.Decision{}, policy.Explained{}, policy.ResetResult{},
 	policy.TopUpResult{}, server.Differences{},
 	overview.Customer{}, overview.Matches{}, policy.CustomerPage{},

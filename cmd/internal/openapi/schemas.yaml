@@ -772,7 +772,7 @@ derived:
       time: When it was added.
       expires_at: When it ends. Absent if it is permanent.
       by: The caller's access token and address, or `program`.
-  nodeapi.TokenResponse:
+  api.TokenResponse:
     about: A new access token.
     fields: {token: The secret. It is not returned again.}
   node.TokenChange:
@@ -798,7 +798,7 @@ derived:
       made: When it was created.
       node: The node that created it.
 
-  nodeapi.PolicyResponse:
+  api.PolicyResponse:
     about: The policies of a node.
     fields:
       node: &responded The node that responded.

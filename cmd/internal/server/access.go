@@ -13,8 +13,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/pflag"
 
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
-	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/keyfiles"
@@ -28,7 +28,7 @@ type accessFlags struct {
 	anonymousRoles []string      // roles that need no token
 	adminToken     []access.Hash // hash of the token at startup
 	tls            tlsFlags
-	hosts          nodeapi.HostCheck
+	hosts          api.HostCheck
 	lockout        lockout
 	admin          string        // separate address for everything but checks
 	guard          *access.Guard // set by setUpGuard

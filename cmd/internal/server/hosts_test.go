@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/transport/access"
 	"github.com/drossel-dev/drossel/transport/door"
 )
@@ -78,7 +78,7 @@ func TestWebPagesAreRefused(t *testing.T) {
 
 func TestAllowedHostsAreValidated(t *testing.T) {
 	for _, name := range []string{"", "http://a.example", "a.*.example", "*example.com"} {
-		if err := (&nodeapi.HostCheck{Allowed: []string{name}}).Prepare("--allowed-hosts"); err == nil {
+		if err := (&api.HostCheck{Allowed: []string{name}}).Prepare("--allowed-hosts"); err == nil {
 			t.Errorf("%q was accepted", name)
 		}
 	}

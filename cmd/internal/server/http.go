@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/strict"
 	"github.com/drossel-dev/drossel/transport/door"
@@ -47,7 +47,7 @@ func (ls *listeners) leanObserver() func(error) {
 
 // webConfig connects all HTTP routes other than checks to the node.
 func (o *Options) webConfig(ls *listeners, n *node.Node, strictClient *strict.Client) web.Config {
-	cfg, registry := nodeapi.Routes(n, len(o.access.adminToken) > 0, o.probe(strictClient))
+	cfg, registry := api.Routes(n, len(o.access.adminToken) > 0, o.probe(strictClient))
 	registry.MustRegister(ls.counts)
 	registry.MustRegister(o.access.metrics()...)
 	registry.MustRegister(ls.shares.metrics()...)
@@ -66,11 +66,11 @@ func (o *Options) webConfig(ls *listeners, n *node.Node, strictClient *strict.Cl
 		registry.MustRegister(strictClient)
 	}
 	if o.policies.refusesDurable {
-		nodeapi.RefuseDurable(&cfg, n, o.policies.refusal)
+		api.RefuseDurable(&cfg, n, o.policies.refusal)
 	}
 	cfg.Logger, cfg.Ready = o.node.Logger, ls.ready(n)
 	proxies, _ := headers.ParseNetworks(o.auth.networks) // validate has checked them
-	cfg.Blocks = nodeapi.Blocks(n, proxies)
+	cfg.Blocks = api.Blocks(n, proxies)
 	cfg.Differences = func() any { return ls.envoyOld.report(n.Name()) }
 	cfg.Reservations = ls.reservations(door.HTTP, n, n)
 	if lim := ls.limiter(door.Auth, n); lim != nil {

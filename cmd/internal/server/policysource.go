@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
-	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
 	"github.com/drossel-dev/drossel/cmd/internal/source/consul"
 	"github.com/drossel-dev/drossel/cmd/internal/source/etcd"
 	"github.com/drossel-dev/drossel/node"
@@ -51,7 +51,7 @@ func (f *policyFlags) refusal(set *policy.Set) error {
 	if !f.refusesDurable {
 		return nil
 	}
-	return nodeapi.NeedsDataDir(set, f.hasUsageDir)
+	return api.NeedsDataDir(set, f.hasUsageDir)
 }
 
 func (f *policyFlags) addTo(flags *pflag.FlagSet) {

@@ -13,10 +13,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
-	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/transport/access"
 )
@@ -78,7 +78,7 @@ or none answered.`,
 			if lifetime != 0 {
 				in["lasts"] = lifetime.String()
 			}
-			var created nodeapi.TokenResponse
+			var created api.TokenResponse
 			client := remote.Client{Addr: addr}
 			if err := client.Ask(cmd.Context(), http.MethodPost, "/v1/tokens", in, &created); err != nil {
 				return err

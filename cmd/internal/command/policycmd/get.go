@@ -12,14 +12,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/bucket/policy/yamltext"
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
-	"github.com/drossel-dev/drossel/cmd/internal/nodeapi"
 )
 
 // fetchPolicies fetches a policy revision from a node, or the policies in effect if number is 0.
-func fetchPolicies(ctx context.Context, addr string, number uint64) (p nodeapi.PolicyResponse, err error) {
+func fetchPolicies(ctx context.Context, addr string, number uint64) (p api.PolicyResponse, err error) {
 	path := "/v1/policies"
 	if number > 0 {
 		path += "?number=" + strconv.FormatUint(number, 10)
@@ -29,7 +29,7 @@ func fetchPolicies(ctx context.Context, addr string, number uint64) (p nodeapi.P
 }
 
 // policyTitle describes where the policies in p come from.
-func policyTitle(p *nodeapi.PolicyResponse) string {
+func policyTitle(p *api.PolicyResponse) string {
 	switch {
 	case p.Of != nil && p.Of.Withdrawn:
 		return fmt.Sprintf("revision %v, withdrawn", p.Of)
