@@ -15,10 +15,21 @@ import (
 )
 
 // changedNames has the documented names that are removed or have changed.
-var changedNames = release.Differences{
-	"node.LatestClusterVersion":         "| 0.10 (this version) | | 19 to 20 | 8 |",
-	"bucket/policy.OldestLanguageLevel": "`policy.OldestLanguageLevel` is 16",
-}
+var changedNames = func() release.Differences {
+	all := release.Differences{
+		"node.LatestClusterVersion":         "| 0.10 (this version) | | 19 to 20 | 8 |",
+		"bucket/policy.OldestLanguageLevel": "`policy.OldestLanguageLevel` is 16",
+	}
+	for name := range strings.FieldsSeq(`APIKeyStore Blocks Breakers Customers HistoryQuery KeyToForget LimitsStore
+		Policies Tokens Upgrade Config.APIKeys Config.AddCredits Config.Audit Config.Backup Config.Blocks Config.Breakers
+		Config.Customer Config.Customers Config.Differences Config.Doctor Config.DoctorWithCharges
+		Config.DoctorWithPolicies Config.EraseCustomer Config.ForgetKey Config.ForgetMember Config.Leases Config.Limits
+		Config.Members Config.Partitions Config.Policies Config.Ring Config.Tokens Config.Upgrade Config.Usage
+		Config.UsageHistory Config.Why`) {
+		all["transport/web."+name] = "these fields and their types are removed"
+	}
+	return all
+}()
 
 // TestAPI checks that programs which use only the documented names of the last release still compile.
 // All other exported names may change or go.

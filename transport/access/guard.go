@@ -28,6 +28,8 @@ type Config struct {
 	// example from a local file. If there are any, authentication is enforced. Guard.SetOwn
 	// replaces them.
 	Own []Hash
+	// Routes has the roles of further HTTP routes. Default: those require Admin.
+	Routes Routes
 	// Logger receives a warning about rejected callers at most once a minute. Default: no logging.
 	Logger *slog.Logger
 }
@@ -94,7 +96,7 @@ type Door struct {
 // Hook returns the authentication hook for the listener d.
 func (g *Guard) Hook(d Door) door.Authenticate {
 	return func(ctx context.Context, c *door.Caller) (context.Context, error) {
-		needed, _ := RoleOf(c.Method)
+		needed, listed, _ := g.cfg.Routes.Of(c.Method)
 		if needed == public {
 			return ctx, nil
 		}
@@ -109,7 +111,7 @@ func (g *Guard) Hook(d Door) door.Authenticate {
 			}
 			return nil, err
 		}
-		e, err := g.authorize(&d, c, needed)
+		e, err := g.authorize(&d, c, needed, listed)
 		if err == nil && e == nil && d.Anonymous != nil && !isGateway(c.Method) {
 			err = d.Anonymous(c, needed)
 		}
@@ -161,9 +163,9 @@ var (
 		"or start the nodes with --admin-token-file", door.ErrForbidden)
 )
 
-// authorize decides whether a caller may make a call that requires the role needed. It returns the
-// entry of the caller's token, or nil if the caller is admitted without one.
-func (g *Guard) authorize(d *Door, c *door.Caller, needed Role) (*entry, error) {
+// authorize decides whether a caller may make a call that requires the role needed, or one of listed.
+// It returns the entry of the caller's token, or nil if the caller is admitted without one.
+func (g *Guard) authorize(d *Door, c *door.Caller, needed Role, listed []Role) (*entry, error) {
 	if d.Certificate && (c.TLS == nil || len(c.TLS.VerifiedChains) == 0) {
 		return nil, errNoCertificate
 	}
@@ -184,7 +186,7 @@ func (g *Guard) authorize(d *Door, c *door.Caller, needed Role) (*entry, error) 
 			return nil, err
 		}
 		if e != nil {
-			return e, e.permits(c, needed)
+			return e, e.permits(c, needed, listed)
 		}
 	}
 	switch {
@@ -279,11 +281,11 @@ func (g *Guard) lookup(book *Book, text string) (*entry, error) {
 }
 
 // permits returns an error unless the token's role and networks allow this call.
-func (e *entry) permits(c *door.Caller, needed Role) error {
+func (e *entry) permits(c *door.Caller, needed Role, listed []Role) error {
 	if e.Role == Check && needed == Admin && isReset(c.Method) {
 		return fmt.Errorf("%w: access token %q may not reset keys: %s", door.ErrForbidden, e.Name, resetAdvice)
 	}
-	if !e.Role.includes(needed) && !e.Role.grants(c.Method) {
+	if !e.Role.includes(needed) && !slices.Contains(listed, e.Role) {
 		return fmt.Errorf("%w: this call requires the role %s, but access token %q has the role %s",
 			door.ErrForbidden, needed, e.Name, e.Role)
 	}
@@ -327,22 +329,20 @@ func (g *Guard) recordRejection(c *door.Caller, err error) {
 	}
 	g.cfg.Logger.Warn("rejecting callers, most recently this one; if it is yours, "+
 		"compare its access token with drossel token list",
-		"refused", n, "from", c.Address, "call", redactCall(c.Method), "error", err)
+		"refused", n, "from", c.Address, "call", g.redactCall(c.Method), "error", err)
 }
 
 // redactCall prepares a call's name for the log. It truncates the name, and removes any key from
 // the path, because keys may be secrets.
-func redactCall(call string) string {
-	for _, prefix := range []string{limitsPath, customersPath, "/v1/api-keys/"} {
-		if before, _, found := strings.Cut(call, " "+prefix); found {
-			return before + " " + prefix + "..."
+func (g *Guard) redactCall(call string) string {
+	method, path, _ := strings.Cut(call, " ")
+	for prefix := range g.cfg.Routes {
+		if strings.HasSuffix(prefix, "/") && strings.HasPrefix(path, prefix) {
+			return method + " " + prefix + "..."
 		}
 	}
 	return call[:min(len(call), 100)]
 }
-
-// limitsPath is the prefix of the paths that contain a policy and a key.
-const limitsPath = "/v1/limits/"
 
 // OwnTokenName is the name of a node's own admin token. It completes "the token ...".
 const OwnTokenName = "of this node"

@@ -31,7 +31,7 @@ func call(method, address, token string, more http.Header) *door.Caller {
 const (
 	away      = "192.0.2.7:1234"
 	checkCall = "/drossel.v1.RateLimiter/Check"
-	readCall  = "GET /v1/members"
+	readCall  = "/drossel.v1.LimitsList/ListLimits"
 	adminCall = "POST /v1/policies/apply"
 )
 
@@ -44,7 +44,10 @@ func TestGuard(t *testing.T) {
 	}
 	records[3].Revoked = past
 	book := new(Book).With(records)
-	g := New(Config{Now: time.Now, Book: func() *Book { return book }, Own: []Hash{HashOf("text-of-a-file")}})
+	routes := Routes{}
+	routes.Add("GET", "/v1/limits/", []Role{Read})
+	routes.Add("PUT", "/v1/limits/", nil)
+	g := New(Config{Now: time.Now, Book: func() *Book { return book }, Own: []Hash{HashOf("text-of-a-file")}, Routes: routes})
 	off, loopback := g.Hook(Door{}), g.Hook(Door{Loopback: true})
 	forged := http.Header{"X-Forwarded-For": {"10.0.0.1"}, "X-Real-Ip": {"10.0.0.1"}, "Forwarded": {"for=10.0.0.1"}}
 	for _, tt := range []struct {
@@ -92,6 +95,17 @@ func TestGuard(t *testing.T) {
 			t.Errorf("%s: the token is repeated: %v", tt.name, err)
 		}
 	}
+}
+
+func TestRoutesThatCannotBeToldApart(t *testing.T) {
+	routes := Routes{}
+	routes.Add("POST", "/v1/customers/{id}/charge", []Role{Customers})
+	defer func() {
+		if recover() == nil {
+			t.Error("the role customers may call a route that does not list it")
+		}
+	}()
+	routes.Add("POST", "/v1/customers/{id}/promote", nil)
 }
 
 func TestNoToken(t *testing.T) {

@@ -8,9 +8,8 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// roles maps each call to the role that it requires. gRPC calls are listed by full method name, and
-// HTTP calls by path or by method and path. A name that ends in a slash matches as a prefix.
-// Unlisted calls require Admin, so a new route is closed by default.
+// roles maps the calls of the packages in transport to the role that each requires. gRPC calls are listed by
+// full method name, and HTTP calls by path. A name that ends in a slash matches as a prefix.
 var roles = map[string]Role{
 	"/livez":                  public,
 	"/readyz":                 public,
@@ -45,115 +44,88 @@ var roles = map[string]Role{
 
 	door.Redis: Check,
 
-	"/metrics":                              Read,
-	"/v1/members":                           Read,
-	"/v1/doctor":                            Read,
-	"/v1/ring":                              Read,
-	"/v1/ring/partitions":                   Read,
-	"/v1/breakers":                          Read,
-	"/v1/upgrade":                           Read,
-	"/v1/leases":                            Read,
-	"/v1/usage":                             Read,
-	"/v1/usage/history":                     Read,
-	whyPath:                                 Read,
-	"/v1/differences":                       Read,
-	"/v1/audit":                             Read, // an auditor must not need write access
-	"/v1/policies":                          Read,
-	"/v1/policies/history":                  Read,
-	"/v1/policies/explain":                  Read,
-	"GET /v1/api-keys":                      Read,
-	"HEAD /v1/api-keys":                     Read,
-	"GET /v1/customers":                     Read,
-	"GET /v1/customers/":                    Read,
-	"HEAD /v1/customers":                    Read,
-	"HEAD /v1/customers/":                   Read,
-	"GET /v1/limits":                        Read,
-	"GET /v1/limits/":                       Read,
-	"HEAD /v1/limits":                       Read,
-	"HEAD /v1/limits/":                      Read,
-	"/drossel.v1.LimitsStore/GetLimits":     Read,
-	"/drossel.v1.LimitsList/ListLimits":     Read,
-	"/grpc.reflection.v1.ServerReflection/": Read,
+	"/metrics":                                   Read,
+	"/drossel.v1.LimitsStore/GetLimits":          Read,
+	"/drossel.v1.LimitsList/ListLimits":          Read,
+	"/grpc.reflection.v1.ServerReflection/":      Read,
 	"/grpc.reflection.v1alpha.ServerReflection/": Read,
 
-	"/v1/members/forget":                Admin,
-	"/v1/breakers/open":                 Admin,
-	"/v1/breakers/close":                Admin,
-	"/v1/blocks":                        Admin,
-	"/v1/blocks/remove":                 Admin,
-	"/v1/blocks/lists":                  Admin,
-	"/v1/blocks/lists/remove":           Admin,
-	"/v1/backup":                        Admin,
-	"/v1/upgrade/finalize":              Admin,
 	resetPath:                           Admin, // or see Token.Reset
 	resetMethod:                         Admin,
-	"/v1/credits":                       Admin,
-	"/v1/keys/forget":                   Admin,
-	"/v1/policies/apply":                Admin,
-	"/v1/policies/rollback":             Admin,
-	"/v1/policies/withdraw":             Admin,
-	"/v1/api-keys":                      Admin,
-	"/v1/api-keys/":                     Admin,
-	"/v1/customers":                     Admin,
-	customersPath:                       Admin,
-	"/v1/limits":                        Admin,
-	"/v1/limits/":                       Admin,
-	tokensPath:                          Admin,
-	"/v1/tokens/revoke":                 Admin,
 	"/drossel.v1.LimitsStore/SetLimits": Admin,
 }
 
-// whyPath is the route that explains denials.
-const whyPath = "/v1/why"
+// dashboardWhy is the dashboard's call that explains a denial. The role Tenant may make it.
+const dashboardWhy = "POST /ui/api/why"
 
-// tenantCalls are the only calls that the role Tenant may make.
-var tenantCalls = []string{"GET " + whyPath, "POST /ui/api/why"}
+// Routes has the roles that may call further HTTP routes, besides Admin. A call that is listed nowhere
+// requires Admin, so a new route is closed by default.
+type Routes map[string]*pathRoles // by the path up to its first wildcard
 
-// customersPath is the prefix of the paths that contain the ID of a customer.
-const customersPath = "/v1/customers/"
-
-// customerRoutes are the only routes, with those below them, that the role Customers may call.
-var customerRoutes = []string{customersPath, "/v1/api-keys/", "/v1/usage/", "/v1/credits/"}
-
-// grants reports whether r is a role for certain calls, and method is one of them.
-func (r Role) grants(method string) bool {
-	if r == Customers {
-		_, path, _ := strings.Cut(method, " ")
-		return slices.ContainsFunc(customerRoutes, func(route string) bool { return strings.HasPrefix(path+"/", route) })
-	}
-	return r == Tenant && slices.Contains(tenantCalls, method)
+type pathRoles struct {
+	byMethod map[string][]Role
+	common   []Role // those of all its routes, who are told if their method is not allowed
 }
 
-// tokensPath is the route that creates tokens.
-const tokensPath = "/v1/tokens"
+// Add lists a route. path is a pattern of http.ServeMux. Add panics if a route with other roles has the same
+// method, and the same path up to the first wildcard.
+func (t Routes) Add(method, path string, roles []Role) {
+	prefix, _, _ := strings.Cut(path, "{")
+	if t[prefix] == nil {
+		t[prefix] = &pathRoles{map[string][]Role{}, slices.Clone(roles)}
+	}
+	p := t[prefix]
+	if other, exists := p.byMethod[method]; exists && !slices.Equal(other, roles) {
+		panic("access: " + method + " " + path + " cannot be told from a route with other roles")
+	}
+	p.byMethod[method] = roles
+	p.common = slices.DeleteFunc(p.common, func(r Role) bool { return !slices.Contains(roles, r) })
+}
 
-// RoleOf returns the role that a call requires, or "" if the call is public. method has the form of
-// door.Caller.Method. known is false if the call is not listed, in which case it requires Admin.
-func RoleOf(method string) (role Role, known bool) {
-	verb, path, isHTTP := strings.Cut(method, " ")
+// Of returns the role that a call requires, which is "" if the call is public, and all roles that a route
+// lists for it. call has the form of door.Caller.Method. known is false if it is listed nowhere.
+func (t Routes) Of(call string) (needed Role, listed []Role, known bool) {
+	method, path, isHTTP := strings.Cut(call, " ")
 	if !isHTTP {
-		path = verb
+		path = method
 	}
-	role, known = lookupRole(path)
-	if known && role != Admin || !isHTTP || verb != http.MethodGet && verb != http.MethodHead {
-		return role, known
+	if call == dashboardWhy {
+		listed = []Role{Tenant}
 	}
-	if readRole, ok := lookupRole(method); ok { // reading this path requires a lesser role than writing it
-		return readRole, true
+	if needed, known = lookup(roles, path); known {
+		return needed, listed, true
 	}
-	return role, known
+	p, known := lookup(t, path)
+	if !known {
+		return Admin, nil, false
+	}
+	listed, isRoute := p.byMethod[method]
+	if !isRoute {
+		listed = p.common
+		if asGet, ok := p.byMethod[http.MethodGet]; ok && method == http.MethodHead {
+			listed = asGet
+		}
+		// A tenant is an outsider, and gets only the very calls that list it.
+		listed = slices.DeleteFunc(slices.Clone(listed), func(r Role) bool { return r == Tenant })
+	}
+	if i := slices.IndexFunc(listed, func(r Role) bool { return r == Check || r == Read }); i >= 0 {
+		return listed[i], listed, true
+	}
+	return Admin, listed, true
 }
 
-// lookupRole returns the role of name, or of its longest listed prefix.
-func lookupRole(name string) (Role, bool) {
-	if role, ok := roles[name]; ok {
-		return role, true
-	}
+// RoleOf is Routes.Of without further routes.
+func RoleOf(call string) (needed Role, known bool) {
+	needed, _, known = Routes(nil).Of(call)
+	return needed, known
+}
+
+// lookup returns the entry of name, or of its longest prefix that ends in a slash.
+func lookup[T any](table map[string]T, name string) (entry T, ok bool) {
+	entry, ok = table[name]
 	slash := strings.LastIndexByte(name, '/')
-	for ; slash > 0; slash = strings.LastIndexByte(name[:slash], '/') {
-		if role, ok := roles[name[:slash+1]]; ok {
-			return role, true
-		}
+	for ; !ok && slash > 0; slash = strings.LastIndexByte(name[:slash], '/') {
+		entry, ok = table[name[:slash+1]]
 	}
-	return Admin, false
+	return entry, ok
 }

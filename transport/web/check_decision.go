@@ -8,8 +8,8 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
-// decisionJSON is the JSON form of a policy.Decision.
-type decisionJSON struct {
+// Decision is the JSON form of a policy.Decision.
+type Decision struct {
 	Allowed    bool     `json:"allowed"`
 	Limit      int64    `json:"limit"`
 	Remaining  int64    `json:"remaining"`
@@ -43,8 +43,9 @@ type identityJSON struct {
 	Tier   string `json:"tier,omitempty"`
 }
 
-func newDecision(d policy.Decision) decisionJSON {
-	out := decisionJSON{
+// NewDecision converts d.
+func NewDecision(d policy.Decision) Decision {
+	out := Decision{
 		Allowed:    d.Allowed,
 		Limit:      d.Limit,
 		Remaining:  d.Remaining,

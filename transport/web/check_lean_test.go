@@ -50,7 +50,7 @@ func newTestWorker(lim Limiter) *lineWorker {
 }
 
 // decodeLean converts a lean answer to the JSON of a decision, as the clients do.
-func decodeLean(t *rapid.T, answer string) (d decisionJSON) {
+func decodeLean(t *rapid.T, answer string) (d Decision) {
 	f := strings.Split(strings.TrimSuffix(answer, "\n"), "\t")[1:]
 	var n [4]int64
 	for i := range n {
@@ -59,7 +59,7 @@ func decodeLean(t *rapid.T, answer string) (d decisionJSON) {
 			t.Fatal(err)
 		}
 	}
-	d = decisionJSON{
+	d = Decision{
 		Allowed: true, Limit: n[0], Remaining: n[1], ResetAfter: seconds(n[2]), Window: seconds(n[3]),
 		Policy: f[4], LimitName: f[5], Unit: f[6], DecidedBy: f[7], Node: f[8],
 	}
@@ -236,7 +236,7 @@ func TestInvalidLeanLineFailsAlone(t *testing.T) {
 	}
 	for _, check := range []string{
 		"{\tkann", "{}\t\tkann", "{}\tk\xff", "{}\tauser", "{}\ti192.0.2.1", `{"http":{}}` + "\to!",
-		"{}" + strings.Repeat("\tk", maxParts+1), "{}" + attributes.String(),
+		"{}" + strings.Repeat("\tk", policy.MaxKeyParts+1), "{}" + attributes.String(),
 	} {
 		s.ask("+1\t"+check+"\n", "1\t400\t"+`{"error":{"code":"invalid_argument"`)
 	}

@@ -89,7 +89,7 @@ func TestNestedHTTPResponses(t *testing.T) {
 				in["outer"] = out.Admission
 			}
 			body, _ := json.Marshal(in)
-			h, err := decode(body, httpFields)
+			h, err := Decode[httpBody](body)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -164,7 +164,7 @@ func TestHTTPInBatch(t *testing.T) {
 	var out struct {
 		Results []struct {
 			Decision struct{ HTTP httpJSON }
-			Error    errorJSON
+			Error    Error
 		}
 	}
 	if err := json.Unmarshal(w.Body.Bytes(), &out); err != nil {
@@ -196,7 +196,7 @@ func TestErrorReasons(t *testing.T) {
 		{`{"http": {"outer": "!"}}`, nil, "mismatch"},
 	} {
 		w := ask(Handler(deciding(policy.Decision{}, tt.err), Config{}), "POST", "/v1/check", tt.body)
-		var out struct{ Error errorJSON }
+		var out struct{ Error Error }
 		if err := json.Unmarshal(w.Body.Bytes(), &out); err != nil || w.Code == 200 || out.Error.Reason != tt.reason {
 			t.Errorf("%s, %v: %d %s, want the reason %q", tt.body, tt.err, w.Code, w.Body, tt.reason)
 		}

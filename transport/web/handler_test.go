@@ -127,7 +127,7 @@ func TestErrors(t *testing.T) {
 		var log bytes.Buffer
 		h := Handler(deciding(policy.Decision{}, tt.err), Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 		w := ask(h, "POST", "/v1/check", `{}`)
-		var one struct{ Error errorJSON }
+		var one struct{ Error Error }
 		if err := json.Unmarshal(w.Body.Bytes(), &one); err != nil {
 			t.Fatalf("%v: %v in %s", tt.err, err, w.Body)
 		}
@@ -160,7 +160,7 @@ func TestBatch(t *testing.T) {
 	var out struct {
 		Results []struct {
 			Decision *struct{ Policy string }
-			Error    *errorJSON
+			Error    *Error
 		}
 	}
 	if err := json.Unmarshal(w.Body.Bytes(), &out); err != nil || w.Code != http.StatusOK {
@@ -218,11 +218,11 @@ func TestRoutes(t *testing.T) {
 	full := Config{
 		Ready:   func() error { return errors.New("joining: 2 of 3 partitions") },
 		Metrics: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("up 1\n")) }),
-		Members: func() any { return []string{"a", "b"} },
-		Ring:    func() any { return make(chan int) }, // not JSON: a fault of the server
-		Leases:  func() any { return []int{7} },
-
-		Partitions: func() any { return []int{8} },
+		Routes: []Route{
+			Get("/v1/members", func(*http.Request) ([]string, error) { return []string{"a", "b"}, nil }),
+			Get("/v1/ring", func(*http.Request) (chan int, error) { return make(chan int), nil }), // not JSON
+			Delete("/v1/below/", func(r *http.Request) (string, error) { return r.URL.Path, nil }),
+		},
 	}
 	large := `{"policy":"` + strings.Repeat("x", maxCheckBytes) + `"}`
 	tests := []struct {
@@ -245,11 +245,8 @@ func TestRoutes(t *testing.T) {
 		{"GET", "/v1/members", "", full, 200, "", `["a","b"]`},
 		{"GET", "/v1/members", "", Config{}, 404, "", "not_found"},
 		{"GET", "/v1/ring", "", full, 500, "", "internal"},
-		{"GET", "/v1/ring", "", Config{}, 404, "", "not_found"},
-		{"GET", "/v1/ring/partitions", "", full, 200, "", "[8]"},
-		{"GET", "/v1/ring/partitions", "", Config{}, 404, "", "not_found"},
-		{"GET", "/v1/leases", "", full, 200, "", "[7]"},
-		{"GET", "/v1/leases", "", Config{}, 404, "", "not_found"},
+		{"DELETE", "/v1/below/../x", "", full, 200, "", "/v1/below/../x"},
+		{"GET", "/v1/below/x", "", full, 405, "DELETE", "method_not_allowed"},
 		{"GET", "/", "", full, 404, "", "not_found"},
 	}
 	for _, tt := range tests {

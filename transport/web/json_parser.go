@@ -8,14 +8,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"math/big"
-	"slices"
+	"net/netip"
+	"reflect"
 	"strconv"
 	"strings"
 	"sync"
 	"unicode/utf8"
 
+	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/policy/yamltext"
 )
 
@@ -32,13 +33,19 @@ var allowDuplicates = jsontext.AllowDuplicateNames(true)
 
 var decoders = sync.Pool{New: func() any { return new(jsontext.Decoder) }}
 
-// decode decodes a body that consists of one object. The result is non-nil if the error is nil.
-func decode[T any](body []byte, known fields[T]) (*T, error) {
+// Decode decodes a body that consists of one object into the struct T. The error wraps policy.ErrInvalid,
+// and names the field.
+//
+// The fields of T are those with a json tag, and those of its embedded structs. A tag such as
+// only:"policy key" selects some of the latter. An array has at most MaxBatch elements, but the parts of
+// a key at most policy.MaxKeyParts, and a list of networks a million.
+func Decode[T any](body []byte) (*T, error) {
 	p := parser{decoders.Get().(*jsontext.Decoder), body}
 	defer decoders.Put(p.tokens)
 	p.tokens.Reset(bytes.NewBuffer(body), allowDuplicates) // it reads a Buffer in place
-	v, err := object(p, "", known)
-	if err == nil && v == nil {
+	v := new(T)
+	present, err := p.object("", reflect.ValueOf(v).Elem())
+	if err == nil && !present {
 		err = errors.New("want an object, not null")
 	}
 	if err == nil {
@@ -48,8 +55,11 @@ func decode[T any](body []byte, known fields[T]) (*T, error) {
 		}
 	}
 	// A syntax error anywhere in the body, or a second value, takes precedence.
-	return nil, cmp.Or(validateJSON(body), err)
+	return nil, invalid(cmp.Or(validateJSON(body), err))
 }
+
+// invalid marks err as the caller's mistake.
+func invalid(err error) error { return fmt.Errorf("%w: %w", policy.ErrInvalid, err) }
 
 // validateJSON checks that body is exactly one JSON value and valid Unicode. Invalid text must not
 // be replaced with U+FFFD, because different keys would then share a bucket.
@@ -72,26 +82,6 @@ func validateJSON(body []byte) error {
 		return fmt.Errorf("byte %d: %.6s is an unpaired surrogate: use key_base64 for a binary key", at+1, body[at:])
 	}
 	return fmt.Errorf("the body is not JSON: %w", err)
-}
-
-// fields maps each field name of an object to the function that decodes the field into a T.
-type fields[T any] map[string]func(p parser, path string, into *T) error
-
-// object reads an object into a new T. It returns nil for null. path names the object in errors,
-// and is empty at the top level.
-func object[T any](p parser, path string, known fields[T]) (*T, error) {
-	into := new(T)
-	present, err := p.members(path, func(name string) error {
-		read, ok := known[name]
-		if !ok {
-			return fmt.Errorf("unknown field %s, %s", quoted(joinPath(path, name)), suggestField(name, known))
-		}
-		return read(p, joinPath(path, name), into)
-	})
-	if err != nil || !present {
-		return nil, err
-	}
-	return into, nil
 }
 
 // objectMap reads an object with arbitrary names. It returns nil for null.
@@ -177,16 +167,6 @@ func (p parser) null(path, want string) error {
 	return typeError(path, want, v)
 }
 
-// suggestField returns a hint for an unknown field: the closest known name, or else all known
-// names.
-func suggestField[T any](name string, known fields[T]) string {
-	names := slices.Sorted(maps.Keys(known))
-	if best := yamltext.Suggestion(strings.ToLower(name), names); best != "" {
-		return "did you mean " + strconv.Quote(best) + "?"
-	}
-	return "known fields: " + strings.Join(names, ", ")
-}
-
 func joinPath(path, name string) string {
 	if path == "" {
 		return name
@@ -254,6 +234,56 @@ func (p parser) integer(path string, bits int) (*int64, error) {
 			int64(-1)<<(bits-1), int64(1)<<(bits-1)-1, quoted(digits))
 	}
 	return &n, nil
+}
+
+func (p parser) int64(path string) (*int64, error) { return p.integer(path, 64) }
+
+func (p parser) decimal(path string) (Decimal, error) {
+	if kind := p.tokens.PeekKind(); kind != '0' && kind != '"' {
+		return "", p.null(path, `an amount, such as "20"`)
+	}
+	tok, err := p.tokens.ReadToken()
+	return Decimal(tok.String()), err
+}
+
+const maxNetworks = 1_000_000
+
+// networks reads an array of addresses and networks. It refuses null, which must not empty a block list.
+func (p parser) networks(path string) (all []netip.Prefix, err error) {
+	if p.tokens.PeekKind() != '[' {
+		v, err := p.raw()
+		return nil, cmp.Or(err, typeError(path, "an array", v))
+	}
+	err = p.each(func() error {
+		if len(all) == maxNetworks {
+			return fmt.Errorf("%s: want at most %d", path, maxNetworks)
+		}
+		text, err := orZero(p.text(path))
+		if err != nil {
+			return err
+		}
+		network, err := ParseNetwork(text)
+		if err != nil {
+			return fmt.Errorf("%s[%d] is %s, want an address or a network", path, len(all), quoted(text))
+		}
+		all = append(all, network)
+		return nil
+	})
+	return all, err
+}
+
+// ParseNetwork parses a network or a single address. The error wraps policy.ErrInvalid.
+func ParseNetwork(text string) (netip.Prefix, error) {
+	text = strings.TrimSpace(text)
+	if addr, err := netip.ParseAddr(text); err == nil {
+		return netip.PrefixFrom(addr, addr.BitLen()), nil
+	}
+	network, err := netip.ParsePrefix(text)
+	if err != nil {
+		return network, fmt.Errorf("%w: network is %s, want an address or a network, such as 203.0.113.7, "+
+			"203.0.113.0/24 or 2001:db8::/64", policy.ErrInvalid, quoted(text))
+	}
+	return network, nil
 }
 
 // normalizeNumber rewrites a JSON number without fraction and exponent. It returns the number

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// FuzzParser checks that decode accepts exactly what validateJSON does, and returns raw values unchanged.
+// FuzzParser checks that Decode accepts exactly what validateJSON does, and returns raw values unchanged.
 func FuzzParser(f *testing.F) {
 	for _, seed := range []string{
 		`1`, ` {"a\\":[1e3 ,-0.5,{"":null}],"\"]":true, "é\u00e9" : false} `, `[[],{},"\ud83d\ude00"]`,
@@ -14,17 +14,17 @@ func FuzzParser(f *testing.F) {
 	} {
 		f.Add([]byte(seed))
 	}
-	known := fields[json.RawMessage]{
-		"v": func(p parser, _ string, into *json.RawMessage) (err error) { *into, err = p.raw(); return },
+	type raw struct {
+		V json.RawMessage `json:"v"`
 	}
 	f.Fuzz(func(t *testing.T, v []byte) {
 		body := []byte(`{"v":` + string(v) + `}`)
-		got, err := decode(body, known)
-		if invalid := validateJSON(body); invalid != nil {
-			if err == nil || err.Error() != invalid.Error() {
-				t.Fatalf("%q: error %v, want %v", body, err, invalid)
+		got, err := Decode[raw](body)
+		if syntax := validateJSON(body); syntax != nil {
+			if err == nil || err.Error() != invalid(syntax).Error() {
+				t.Fatalf("%q: error %v, want %v", body, err, syntax)
 			}
-		} else if json.Valid(v) && (err != nil || !bytes.Equal(*got, bytes.TrimSpace(v))) {
+		} else if json.Valid(v) && (err != nil || !bytes.Equal(got.V, bytes.TrimSpace(v))) {
 			t.Fatalf("%q: got %v, %v", body, got, err)
 		}
 	})

@@ -5,7 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"log/slog"
 	"net/http"
+	"slices"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/access"
@@ -13,8 +15,8 @@ import (
 	"github.com/drossel-dev/drossel/transport/headers"
 )
 
-// errorJSON is the JSON form of an error.
-type errorJSON struct {
+// Error is the JSON form of an error.
+type Error struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
 	Reason  string `json:"reason,omitempty"`
@@ -35,6 +37,8 @@ func classify(err error) (status int, code string) {
 	switch {
 	case errors.Is(err, errTooLarge):
 		return http.StatusRequestEntityTooLarge, "too_large"
+	case errors.Is(err, errMediaType):
+		return http.StatusUnsupportedMediaType, "unsupported_media_type"
 	case errors.Is(err, policy.ErrInvalid), errors.Is(err, policy.ErrInvalidPolicy), errors.Is(err, access.ErrToken):
 		return http.StatusBadRequest, "invalid_argument"
 	case errors.Is(err, policy.ErrUnknownPolicy), errors.Is(err, policy.ErrUnknownAPIKey), errors.Is(err, ErrNotFound):
@@ -57,14 +61,14 @@ func classify(err error) (status int, code string) {
 	return http.StatusInternalServerError, "internal"
 }
 
-// newErrorJSON converts err for the caller. It hides the text of an internal error, which may
+// NewError converts err for the caller. It hides the text of an internal error, which may
 // contain private addresses and names.
-func newErrorJSON(err error) errorJSON {
+func NewError(err error) Error {
 	_, code := classify(err)
 	if code == "internal" {
-		return errorJSON{Code: code, Message: "internal error: see the server log for details"}
+		return Error{Code: code, Message: "internal error: see the server log for details"}
 	}
-	return errorJSON{code, err.Error(), reasonOf(err)}
+	return Error{code, err.Error(), reasonOf(err)}
 }
 
 // reasonOf refines the code of an error.
@@ -81,39 +85,37 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if code == "internal" {
 		s.log.ErrorContext(r.Context(), "request failed"+internalErrorAdvice, "path", r.URL.Path, "err", err)
 	}
-	writeErrorJSON(w, status, newErrorJSON(err))
+	writeErrorJSON(w, status, NewError(err))
 }
 
 // internalErrorAdvice ends the log message of an internal error.
 const internalErrorAdvice = " with an internal error: run drossel doctor, and report a bug if it finds nothing"
 
-// reply writes err if it is not nil, and otherwise out with status 200.
-func (s *server) reply(w http.ResponseWriter, r *http.Request, out any, err error) {
-	if err != nil {
-		s.fail(w, r, err)
-		return
+// LogInternal logs the first internal error among those of a batch's items, which may be nil.
+func LogInternal(ctx context.Context, log *slog.Logger, what string, errs []error) {
+	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil || NewError(err).Code != "internal" })
+	if len(errs) > 0 {
+		log.ErrorContext(ctx, what+" failed"+internalErrorAdvice, "items", len(errs), "first", errs[0])
 	}
-	s.writeOK(w, r, out)
 }
 
-// writeOK writes value as JSON with status 200.
-func (s *server) writeOK(w http.ResponseWriter, r *http.Request, value any) {
+// WriteJSON writes value with status 200. It writes nothing if value cannot be encoded.
+func WriteJSON(w http.ResponseWriter, value any) error {
 	body, err := encode(value)
-	if err != nil {
-		s.fail(w, r, err)
-		return
+	if err == nil {
+		writeBody(w, http.StatusOK, body)
 	}
-	writeBody(w, http.StatusOK, body)
+	return err
 }
 
 // writeError writes an error response.
 func writeError(w http.ResponseWriter, status int, code, message string) {
-	writeErrorJSON(w, status, errorJSON{Code: code, Message: message})
+	writeErrorJSON(w, status, Error{Code: code, Message: message})
 }
 
-func writeErrorJSON(w http.ResponseWriter, status int, e errorJSON) {
+func writeErrorJSON(w http.ResponseWriter, status int, e Error) {
 	body, err := encode(struct {
-		Error errorJSON `json:"error"`
+		Error Error `json:"error"`
 	}{e})
 	if err != nil { // strings can always be encoded
 		body = nil

@@ -51,11 +51,13 @@ func Handler(n *node.Node, cfg Config) (http.Handler, error) {
 		}
 		own = append(own, access.HashOf(token))
 	}
-	routes, _ := api.Routes(n, own != nil, new(doctor.Probe))
-	routes.Logger = cmp.Or(cfg.Logger, slog.Default())
+	admin := &api.Admin{Node: n, Logger: cmp.Or(cfg.Logger, slog.Default()), HasOwnToken: own != nil}
+	routes, _ := admin.Config(new(doctor.Probe))
 	handler := web.Handler(access.Limiter(n, n), routes)
 
-	guard := access.New(access.Config{Now: time.Now, Book: n.Tokens, Learned: n.KnowsTokens, Own: own, Logger: routes.Logger})
+	guard := access.New(access.Config{
+		Now: time.Now, Book: n.Tokens, Learned: n.KnowsTokens, Own: own, Routes: api.Roles(), Logger: routes.Logger,
+	})
 	protected := func(loopback bool) http.Handler {
 		return door.Handler(guard.Hook(access.Door{Loopback: loopback, Anonymous: func(c *door.Caller, needed access.Role) error {
 			if !loopback && (node.OffLoopback(c.Address) || isForwarded(c.Header)) {

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"log/slog"
 	"net/http"
+	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -17,88 +19,118 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/openapi"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/metrics"
-	"github.com/drossel-dev/drossel/node/overview"
 	"github.com/drossel-dev/drossel/node/page"
-	"github.com/drossel-dev/drossel/node/store"
 	"github.com/drossel-dev/drossel/transport/access"
 	"github.com/drossel-dev/drossel/transport/web"
 )
 
-// Routes connects the HTTP routes other than checks to a node. The caller may add collectors to the
-// registry behind /metrics. hasOwnToken is whether the node has an admin token in addition to the
-// cluster's. probe names its certificates, if it has any.
-func Routes(n *node.Node, hasOwnToken bool, probe *doctor.Probe) (web.Config, *prometheus.Registry) {
-	registry := prometheus.NewRegistry()
+// Admin serves the routes of one node. Node and Logger are required.
+type Admin struct {
+	Node   *node.Node
+	Logger *slog.Logger
+	// HasOwnToken is set if the node has an admin token besides the cluster's, so nobody can be locked out.
+	HasOwnToken bool
+	// Proxies are the trusted networks. A block that overlaps them needs force.
+	Proxies []netip.Prefix
+	// Diskless is set for a node that must accept nothing that a restart would lose. It returns why the node
+	// cannot apply the policies. Such a node stores no API keys and customers either, but still removes them.
+	Diskless func(*policy.Set) error
+	// SuspensionGap, if set, returns why suspending a customer does not stop all their requests, or "".
+	SuspensionGap func() string
+}
+
+// Size limits of request bodies.
+const (
+	tiny   = 4 << 10
+	small  = 8 << 10
+	medium = 64 << 10
+	// maxOverride is for a body with one override or its key, and maxBatch for many, most of which are small.
+	maxOverride = 2*policy.MaxStoredBytes + 1<<10
+	maxBatch    = 4 << 20
+)
+
+// Routes returns the routes of operators. It does not call the node.
+func (a *Admin) Routes() []web.Route {
+	routes := slices.Concat(a.clusterRoutes(), a.policyRoutes(), a.breakerRoutes(), a.blockRoutes(), a.tokenRoutes(),
+		a.overrideRoutes(), a.apiKeyRoutes(), a.customerRoutes(), a.usageRoutes())
+	for i, route := range routes {
+		routes[i].Serve = func(w http.ResponseWriter, r *http.Request) error { return withStatus(route.Serve(w, r)) }
+	}
+	return routes
+}
+
+// Roles returns the roles of all routes of this package.
+func Roles() access.Routes {
+	return web.Roles(append(new(Admin).Routes(), DifferencesRoute[struct{}](nil)))
+}
+
+// Config returns the configuration of a handler with all routes other than checks and reservations. The
+// caller may add collectors to the registry behind /metrics. probe names the node's certificates.
+func (a *Admin) Config(probe *doctor.Probe) (web.Config, *prometheus.Registry) {
+	n, registry := a.Node, prometheus.NewRegistry()
 	registry.MustRegister(metrics.NewCollector(n), doctor.NewCollector(n, probe), collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return web.Config{
-		Ready:   n.Ready,
-		Waits:   func() string { return n.Status().Waits },
-		Metrics: promhttp.HandlerFor(registry, promhttp.HandlerOpts{EnableOpenMetrics: true}),
-		Members: func() any { return n.Members(context.Background()) },
-		Ring:    func() any { return n.Ring() },
-		Leases:  func() any { return n.Leases(context.Background()) },
-
-		Usage: func(ctx context.Context, req policy.Request) (any, error) { return n.Usage(ctx, req) },
-		UsageHistory: func(ctx context.Context, q web.HistoryQuery) (any, error) {
-			return n.UsageHistory(ctx, overview.HistoryQuery{
-				Policy: q.Policy, From: q.From, Until: q.Until, Subject: q.Subject, By: q.By, Unusual: q.Unusual,
-			})
-		},
-
-		Partitions:         func() any { return n.Partitions() },
-		Doctor:             examine(n, doctor.FindingsOnly),
-		DoctorWithPolicies: examine(n, doctor.WithPolicies),
-		DoctorWithCharges:  examine(n, doctor.WithCharges),
-		Policies:           policyAPI{n},
-		Limits:             n,
-		OpenAPI:            http.HandlerFunc(openapi.Serve),
-		Page:               page.Handler(n),
-		APIKeys:            n,
-		AddCredits:         n.AddCredits,
-		Resetter:           access.Resetter(n, n),
-		Pauser:             access.Pauser(n, n),
-		Breakers:           breakerAPI{n},
-		Blocks:             Blocks(n, nil),
-		Upgrade:            upgradeAPI{n},
-		Tokens:             tokenAPI{n, hasOwnToken},
-
-		Customers:     n.Customers(),
-		Customer:      func(ctx context.Context, id string) (any, error) { return n.Customers().Get(ctx, id) },
-		EraseCustomer: func(ctx context.Context, id string) (any, error) { return n.Customers().Erase(ctx, id) },
-
-		Backup: func(ctx context.Context, w io.Writer) error {
-			_, err := store.Backup(ctx, n, w)
-			return err
-		},
-		ForgetKey: func(ctx context.Context, k web.KeyToForget) (any, error) {
-			return n.ForgetKey(ctx, node.KeyToForget(k))
-		},
-		Why: func(ctx context.Context, id policy.DenialID, tenant string) (any, error) {
-			r, err := n.Why(ctx, id, tenant)
-			if errors.Is(err, node.ErrUnknownDenial) {
-				err = fmt.Errorf("%w: %w", web.ErrNotFound, err)
-			}
-			return r, err
-		},
-		Audit: func(ctx context.Context, after time.Time, limit int) any { return n.Audit(ctx, after, limit) },
-		ForgetMember: func(ctx context.Context, member string) (known bool, err error) {
-			err = n.ForgetMemberContext(ctx, member)
-			return !errors.Is(err, node.ErrNotMember), err
-		},
+		Logger:   a.Logger,
+		Ready:    n.Ready,
+		Waits:    func() string { return n.Status().Waits },
+		Metrics:  promhttp.HandlerFor(registry, promhttp.HandlerOpts{EnableOpenMetrics: true}),
+		OpenAPI:  http.HandlerFunc(openapi.Serve),
+		Page:     page.Handler(n),
+		Resetter: access.Resetter(n, n),
+		Pauser:   access.Pauser(n, n),
+		Routes:   a.Routes(),
 	}, registry
 }
 
-// examine returns the handler of /v1/doctor.
-func examine(n *node.Node, detail doctor.Detail) func(context.Context) (any, error) {
-	return func(ctx context.Context) (any, error) {
-		members, err := n.Examine(ctx)
-		if err != nil {
-			return nil, err
-		}
-		policies := doctor.Policies{Name: n.PolicyStatus().Name, Set: n.Policies()}
-		report := doctor.OfCluster(members, policies, n.Stats().ClusterVersion)
-		report.Trim(detail)
-		return report, nil
+// withStatus maps the errors of a node that the caller has caused to those of package web.
+func withStatus(err error) error {
+	isAny := func(targets ...error) bool {
+		return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 	}
+	_, hasUnsupportedFields := errors.AsType[*node.UnknownWordsError](err)
+	switch {
+	case isAny(node.ErrNoEdition, node.ErrNotBlocked, node.ErrUnknownDenial):
+		return fmt.Errorf("%w: %w", web.ErrNotFound, err)
+	case isAny(node.ErrNoToken, node.ErrNotMember):
+		return policy.ErrorFromText(web.ErrNotFound, err.Error())
+	case isAny(policy.ErrLoss):
+		return policy.ErrorFromText(errors.Join(web.ErrConflict, policy.ErrLoss), err.Error())
+	case isAny(node.ErrTokenInUse, node.ErrCannotFinalize, policy.ErrTopUpConflict), hasUnsupportedFields:
+		return conflict(err)
+	}
+	return err
+}
+
+// conflict gives err the status 409, whatever else it wraps.
+func conflict(err error) error { return policy.ErrorFromText(web.ErrConflict, err.Error()) }
+
+// invalid returns an error with the status 400.
+func invalid(format string, args ...any) error {
+	return fmt.Errorf("%w: %w", policy.ErrInvalid, fmt.Errorf(format, args...))
+}
+
+// view adapts a method of the node that takes no argument and cannot fail.
+func view[Out any](get func() Out) func(*http.Request) (Out, error) {
+	return func(*http.Request) (Out, error) { return get(), nil }
+}
+
+// query is like view for a method that asks other nodes.
+func query[Out any](get func(context.Context) Out) func(*http.Request) (Out, error) {
+	return func(r *http.Request) (Out, error) { return get(r.Context()), nil }
+}
+
+// action adapts a method of the node to a route whose body is {}.
+func action[Out any](do func(context.Context) (Out, error)) func(*http.Request, *struct{}) (Out, error) {
+	return func(r *http.Request, _ *struct{}) (Out, error) { return do(r.Context()) }
+}
+
+// parseExpiry parses the field expires_at. If it is absent, the result is the zero time.
+func parseExpiry(text *string) (t time.Time, err error) {
+	if text != nil {
+		if t, err = policy.ParseExpiry(*text); err != nil {
+			err = invalid("expires_at: %w", err)
+		}
+	}
+	return t, err
 }

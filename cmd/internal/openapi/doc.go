@@ -1,7 +1,7 @@
 // Package openapi serves the OpenAPI 3.1 description of the HTTP API.
 //
 // The file openapi.json is generated. Its sources are operations.yaml, schemas.yaml, the Go types of
-// the responses, and the roles of package access. After changing one of them, run
+// the responses, and the roles of the routes. After changing one of them, run
 //
 //	go generate ./cmd/internal/openapi
 //

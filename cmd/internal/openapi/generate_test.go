@@ -13,6 +13,7 @@ import (
 	"github.com/aymanbagabas/go-udiff"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/transport/access"
 )
 
@@ -39,8 +40,6 @@ type operation struct {
 	Returns    string   // schema of the JSON response with status 200
 	Errors     []string // beside those of access control
 	Responses  object   // further Response Objects, which replace generated ones
-	Tenant     bool     // the role tenant may call it too
-	Customers  bool     // likewise the role customers
 	DaemonOnly bool     `yaml:"daemon_only"`
 }
 
@@ -121,9 +120,9 @@ func generate(t *testing.T) []byte {
 
 // expand returns the Operation Object of a call such as "POST /v1/check".
 func (op operation) expand(t *testing.T, call string) object {
-	role, known := access.RoleOf(call)
+	role, listed, known := api.Roles().Of(call)
 	if !known {
-		t.Errorf("%s has no role in package access", call)
+		t.Errorf("%s is not a route", call)
 	}
 	notes, security, errors := []string{op.Description}, []object{}, op.Errors
 	if op.DaemonOnly {
@@ -133,12 +132,7 @@ func (op operation) expand(t *testing.T, call string) object {
 		notes = append(notes, "Needs no access token.")
 	} else {
 		roles := slices.Compact([]access.Role{role, access.Admin})
-		if op.Customers {
-			roles = append(roles, access.Customers)
-		}
-		if op.Tenant {
-			roles = append(roles, access.Tenant)
-		}
+		roles = append(roles, slices.DeleteFunc(slices.Clone(listed), func(r access.Role) bool { return r == role })...)
 		var names []string
 		for _, r := range roles {
 			names = append(names, fmt.Sprintf("`%s`", r))

@@ -390,7 +390,6 @@ operations:
 
   GET /v1/api-keys:
     id: listAPIKeys
-    customers: true
     tag: Customers
     summary: List API keys
     parameters:
@@ -404,7 +403,6 @@ operations:
     errors: [400]
   POST /v1/api-keys:
     id: setAPIKeys
-    customers: true
     tag: Customers
     summary: Register or revoke API keys
     description: >-
@@ -419,7 +417,6 @@ operations:
     errors: [400, 413, 415]
   POST /v1/api-keys/generate:
     id: generateAPIKey
-    customers: true
     tag: Customers
     summary: Generate an API key
     description: Give a user, tenant or tier. Only this response has the secret.
@@ -430,7 +427,6 @@ operations:
     errors: [400, 413, 415]
   PATCH /v1/api-keys/{hash}:
     id: updateAPIKey
-    customers: true
     tag: Customers
     summary: Change some fields of an API key
     description: Absent fields stay as they are.
@@ -442,7 +438,6 @@ operations:
     errors: [400, 404, 413, 415]
   DELETE /v1/api-keys/{hash}:
     id: revokeAPIKey
-    customers: true
     tag: Customers
     summary: Revoke an API key
     description: If there is no such key, `unchanged` is set.
@@ -453,7 +448,6 @@ operations:
     errors: [400]
   POST /v1/api-keys/{hash}/rotate:
     id: rotateAPIKey
-    customers: true
     tag: Customers
     summary: Rotate an API key
     description: Generates a key with the same settings, and retires the old one. Only this response has the secret.
@@ -463,7 +457,6 @@ operations:
     errors: [400, 404, 413, 415]
   GET /v1/customers:
     id: listCustomers
-    customers: true
     tag: Customers
     summary: List customer records
     parameters:
@@ -474,7 +467,6 @@ operations:
     errors: [400]
   POST /v1/customers:
     id: changeCustomers
-    customers: true
     tag: Customers
     summary: Change many customer records
     description: Each item succeeds or fails independently.
@@ -485,7 +477,6 @@ operations:
     errors: [400, 413, 415]
   GET /v1/customers/{id}:
     id: getCustomer
-    customers: true
     tag: Customers
     summary: Get a customer's plan, keys, usage and denials
     description: The customer need not have a record.
@@ -495,7 +486,6 @@ operations:
     errors: [400]
   PATCH /v1/customers/{id}:
     id: setCustomer
-    customers: true
     tag: Customers
     summary: Create or update a customer record
     description: Absent fields stay as they are.
@@ -507,7 +497,6 @@ operations:
     errors: [400, 413, 415]
   DELETE /v1/customers/{id}:
     id: removeCustomer
-    customers: true
     tag: Customers
     summary: Remove a customer record
     description: The customer's API keys and usage stay.
@@ -518,7 +507,6 @@ operations:
     errors: [400]
   POST /v1/customers/{id}/charge:
     id: chargeCustomer
-    customers: true
     tag: Customers
     summary: Charge a customer
     description: Decides and bills a check without an API key. A denial charges nothing.
@@ -528,7 +516,6 @@ operations:
     errors: [400, 404, 413, 415]
   POST /v1/customers/{id}/refund:
     id: refundCustomer
-    customers: true
     tag: Customers
     summary: Refund a customer
     description: Returns the cost of a check or a charge, and corrects the bill.
@@ -538,7 +525,6 @@ operations:
     errors: [400, 404, 413, 415]
   POST /v1/customers/{id}/erase:
     id: eraseCustomer
-    customers: true
     tag: Customers
     summary: Erase a customer
     description: Removes their record, API keys, overrides, credits and usage. After status 503, repeat the call.
@@ -548,7 +534,6 @@ operations:
     errors: [400, 404, 413, 415]
   GET /v1/usage:
     id: getUsage
-    customers: true
     tag: Customers
     summary: Get the usage of a key
     parameters:
@@ -565,7 +550,6 @@ operations:
     errors: [400, 404]
   GET /v1/usage/history:
     id: getUsageHistory
-    customers: true
     tag: Customers
     summary: Get usage by customer, day and model
     description: A report with more than 100,000 rows is refused.
@@ -589,7 +573,6 @@ operations:
     tag: Customers
     summary: Explain a denial
     description: A token with the role `tenant` sees only the denials of its own tenant.
-    tenant: true
     parameters:
       - {name: id, in: query, required: true, description: "The denial ID, such as `7QK2-M9TD`.", schema: {type: string}}
       - name: tenant
@@ -600,7 +583,6 @@ operations:
     errors: [400, 404]
   POST /v1/credits:
     id: addCredits
-    customers: true
     tag: Customers
     summary: Top up prepaid credits
     description: >-
@@ -867,7 +849,6 @@ operations:
     id: findDenial
     tag: Dashboard
     summary: Explain a denial by its ID or key
-    tenant: true
     body: FindDenialRequest
     returns: FindDenialResponse
     errors: [400]

@@ -20,7 +20,7 @@ func TestWrittenSchemas(t *testing.T) {
 	all := slices.Collect(maps.Values(allSchemas(t)))
 	files := token.NewFileSet()
 	found := 0
-	for _, pattern := range []string{"transport/web/*.go", "node/page/*.go", "transport/headers/denial.go"} {
+	for _, pattern := range []string{"transport/web/*.go", "cmd/internal/api/*.go", "node/page/*.go", "transport/headers/denial.go"} {
 		names, _ := filepath.Glob("../../../" + pattern)
 		for _, name := range slices.DeleteFunc(names, func(name string) bool { return strings.HasSuffix(name, "_test.go") }) {
 			file, err := parser.ParseFile(files, name, nil, parser.SkipObjectResolution)
@@ -47,23 +47,13 @@ func TestWrittenSchemas(t *testing.T) {
 	}
 }
 
-// jsonFields returns the JSON names of a struct type, or the keys of a fields[T] literal, with which
-// package web decodes a request.
+// jsonFields returns the JSON names of a struct type, without those of its embedded structs.
 func jsonFields(n ast.Node) (names []string) {
-	switch n := n.(type) {
-	case *ast.StructType:
-		for _, f := range n.Fields.List {
-			if f.Tag != nil {
+	if s, ok := n.(*ast.StructType); ok {
+		for _, f := range s.Fields.List {
+			if f.Tag != nil && f.Names != nil {
 				name, _, _ := strings.Cut(reflect.StructTag(strings.Trim(f.Tag.Value, "`")).Get("json"), ",")
 				names = append(names, name)
-			}
-		}
-	case *ast.CompositeLit:
-		if generic, ok := n.Type.(*ast.IndexExpr); ok {
-			if name, ok := generic.X.(*ast.Ident); ok && name.Name == "fields" {
-				for _, e := range n.Elts {
-					names = append(names, strings.Trim(e.(*ast.KeyValueExpr).Key.(*ast.BasicLit).Value, `"`))
-				}
 			}
 		}
 	}

@@ -82,7 +82,7 @@ func (f *accessFlags) prepareTokens() error {
 func (f *accessFlags) setUpGuard(n *node.Node, log *slog.Logger) {
 	f.lockout.start(n, log)
 	f.guard = access.New(access.Config{
-		Now: time.Now, Book: n.Tokens, Learned: n.KnowsTokens, Own: f.adminToken, Logger: log,
+		Now: time.Now, Book: n.Tokens, Learned: n.KnowsTokens, Own: f.adminToken, Routes: api.Roles(), Logger: log,
 	})
 }
 

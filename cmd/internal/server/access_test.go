@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/store"
 	"github.com/drossel-dev/drossel/transport/access"
@@ -72,7 +73,7 @@ func allCalls(t *testing.T, o *Options, n *node.Node, ls *listeners) []string {
 		calls = append(calls, "/"+drosselv1.Reservations_ServiceDesc.ServiceName+"/"+m.MethodName)
 	}
 	cfg := o.webConfig(ls, n, nil)
-	for _, path := range web.Routes(ls.limiter(door.HTTP, n), cfg) {
+	for _, path := range web.Paths(ls.limiter(door.HTTP, n), cfg) {
 		path = strings.ReplaceAll(path, "{policy}", "api")
 		for _, method := range []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"} {
 			calls = append(calls, method+" "+path)
@@ -86,9 +87,10 @@ func allCalls(t *testing.T, o *Options, n *node.Node, ls *listeners) []string {
 
 func TestEveryRouteHasARole(t *testing.T) {
 	o, n, ls := startNode(t)
+	roles := api.Roles()
 	for _, c := range allCalls(t, o, n, ls) {
-		if _, known := access.RoleOf(c); !known {
-			t.Errorf("%s has no role: add it to the roles of package access", c)
+		if _, _, known := roles.Of(c); !known {
+			t.Errorf("%s has no role: make it a route of package api", c)
 		}
 	}
 }

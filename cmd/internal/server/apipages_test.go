@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/drossel-dev/drossel/transport/access"
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 )
 
 // TestAPIPages checks that the reference pages list each route and method with its role, and each
@@ -27,7 +27,7 @@ func TestAPIPages(t *testing.T) {
 		t.Errorf("%s has no row with %q", page, cells)
 	}
 	roleOf := func(call string) string {
-		role, _ := access.RoleOf(call)
+		role, _, _ := api.Roles().Of(call)
 		return cmp.Or(string(role), "none")
 	}
 

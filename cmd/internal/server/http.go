@@ -47,7 +47,12 @@ func (ls *listeners) leanObserver() func(error) {
 
 // webConfig connects all HTTP routes other than checks to the node.
 func (o *Options) webConfig(ls *listeners, n *node.Node, strictClient *strict.Client) web.Config {
-	cfg, registry := api.Routes(n, len(o.access.adminToken) > 0, o.probe(strictClient))
+	admin := &api.Admin{Node: n, Logger: o.node.Logger, HasOwnToken: len(o.access.adminToken) > 0}
+	admin.Proxies, _ = headers.ParseNetworks(o.auth.networks) // validate has checked them
+	if o.policies.refusesDurable {
+		admin.Diskless = o.policies.refusal
+	}
+	cfg, registry := admin.Config(o.probe(strictClient))
 	registry.MustRegister(ls.counts)
 	registry.MustRegister(o.access.metrics()...)
 	registry.MustRegister(ls.shares.metrics()...)
@@ -60,18 +65,13 @@ func (o *Options) webConfig(ls *listeners, n *node.Node, strictClient *strict.Cl
 	}
 	if o.jwt.verifier != nil {
 		registry.MustRegister(o.jwt.verifier.Metrics()...)
-		cfg.Customers = suspensionWarner{cfg.Customers, &o.jwt, n}
+		admin.SuspensionGap = func() string { return o.jwt.suspensionGap(n.Policies()) }
 	}
 	if strictClient != nil {
 		registry.MustRegister(strictClient)
 	}
-	if o.policies.refusesDurable {
-		api.RefuseDurable(&cfg, n, o.policies.refusal)
-	}
-	cfg.Logger, cfg.Ready = o.node.Logger, ls.ready(n)
-	proxies, _ := headers.ParseNetworks(o.auth.networks) // validate has checked them
-	cfg.Blocks = api.Blocks(n, proxies)
-	cfg.Differences = func() any { return ls.envoyOld.report(n.Name()) }
+	cfg.Ready = ls.ready(n)
+	cfg.Routes = append(cfg.Routes, api.DifferencesRoute(func() Differences { return ls.envoyOld.report(n.Name()) }))
 	cfg.Reservations = ls.reservations(door.HTTP, n, n)
 	if lim := ls.limiter(door.Auth, n); lim != nil {
 		cfg.Auth = o.auth.config(wrappedLimiter{ls.gateways.Auth(lim), wrapped{n}}, ls.styles)

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,9 +8,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/jwtauth"
-	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/overview"
-	"github.com/drossel-dev/drossel/transport/web"
 )
 
 // gaps reports the settings that have no effect on requests with JWTs. A site may intend each of them.
@@ -72,21 +69,10 @@ func (f *jwtFlags) describe() string {
 	return strings.Join(all, " and ")
 }
 
-// A suspensionWarner warns of suspensions that do not stop the users of JWTs.
-type suspensionWarner struct {
-	web.Customers
-	jwt  *jwtFlags
-	node *node.Node
-}
-
-func (w suspensionWarner) Change(ctx context.Context, changes ...policy.CustomerChange) []policy.CustomerResult {
-	results := w.Customers.Change(ctx, changes...)
-	g, hasGap := w.jwt.customerGap(w.node.Policies())
-	for i := range results {
-		r := &results[i]
-		if hasGap && r.Err == nil && changes[i].Apply(policy.Customer{}).Suspended {
-			r.Warning = strings.TrimPrefix(r.Warning+"; "+g.Fact+" "+g.Remedy, "; ")
-		}
+// suspensionGap returns why a suspension does not stop the users of JWTs, or "" if it does.
+func (f *jwtFlags) suspensionGap(set *policy.Set) string {
+	if g, hasGap := f.customerGap(set); hasGap {
+		return g.Fact + " " + g.Remedy
 	}
-	return results
+	return ""
 }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -17,6 +16,7 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/transport/access"
 	"github.com/drossel-dev/drossel/transport/door"
 	"github.com/drossel-dev/drossel/transport/web"
@@ -49,7 +49,7 @@ func TestOpenAPI(t *testing.T) {
 	c := newContract(t, ls.http.Handler)
 	cfg := o.webConfig(ls, n, nil)
 
-	checkRoutesAreDescribed(c, web.Routes(ls.limiter(door.HTTP, n), cfg))
+	checkRoutesAreDescribed(c, web.Paths(ls.limiter(door.HTTP, n), cfg))
 	callPolicies(c)
 	callChecks(c)
 	callReservations(c)
@@ -60,8 +60,10 @@ func TestOpenAPI(t *testing.T) {
 	callWithTokens(c)
 
 	// A standalone node has no member to remove, so this one success comes from a stub.
-	cfg.ForgetMember = func(context.Context, string) (bool, error) { return true, nil }
-	c.handler = web.Handler(nil, cfg)
+	forget := func(_ *http.Request, in *api.ForgetMemberRequest) (api.ForgetMemberResponse, error) {
+		return api.ForgetMemberResponse{Forgotten: in.Member}, nil
+	}
+	c.handler = web.Handler(nil, web.Config{Routes: []web.Route{web.Post("/v1/members/forget", 100, forget)}})
 	c.call(200, "POST /v1/members/forget", `{"member": "n2"}`)
 
 	c.handler = ls.http.Handler

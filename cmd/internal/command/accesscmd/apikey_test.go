@@ -2,6 +2,7 @@ package accesscmd
 
 import (
 	"fmt"
+	"log/slog"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/transport/web"
@@ -28,7 +30,7 @@ func TestAPIKeyCommands(t *testing.T) {
 	if err := n.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	server := httptest.NewServer(web.Handler(nil, web.Config{APIKeys: n}))
+	server := httptest.NewServer(web.Handler(nil, web.Config{Routes: (&api.Admin{Node: n, Logger: slog.Default()}).Routes()}))
 	t.Cleanup(func() {
 		server.Close()
 		n.Close()
@@ -99,7 +101,7 @@ func TestAPIKeyChangeWithoutEffect(t *testing.T) {
 		if err := n.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		server := httptest.NewServer(web.Handler(nil, web.Config{APIKeys: n}))
+		server := httptest.NewServer(web.Handler(nil, web.Config{Routes: (&api.Admin{Node: n, Logger: slog.Default()}).Routes()}))
 		t.Cleanup(func() {
 			server.Close()
 			n.Close()

@@ -3,14 +3,17 @@ package overridecmd
 import (
 	"encoding/binary"
 	"fmt"
+	"log/slog"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf16"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
 	"github.com/drossel-dev/drossel/node"
@@ -43,7 +46,10 @@ func customersNode(t *testing.T) (*node.Node, func(stdin string, args ...string)
 	if err := n.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	server := httptest.NewServer(web.Handler(nil, web.Config{Limits: n}))
+	routes := slices.DeleteFunc((&api.Admin{Node: n, Logger: slog.Default()}).Routes(), func(r web.Route) bool {
+		return !strings.HasPrefix(r.Path, "/v1/limits") // the commands must work without the policies
+	})
+	server := httptest.NewServer(web.Handler(nil, web.Config{Routes: routes}))
 	t.Cleanup(func() {
 		server.Close()
 		n.Close()
