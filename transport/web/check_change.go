@@ -8,15 +8,14 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// ResetRequest is the body of /v1/reset.
-type ResetRequest struct {
+type resetRequest struct {
 	Check  `only:"policy key key_base64 parts attributes"`
-	Name   string `json:"name,omitempty"`
-	Inline bool   `json:"inline,omitempty"`
+	Name   string `json:"name"`
+	Inline bool   `json:"inline"`
 }
 
 func resetRoute(resetter door.Resetter) Route {
-	return Post("/v1/reset", maxCheckBytes, func(r *http.Request, in *ResetRequest) (policy.ResetResult, error) {
+	return Post("/v1/reset", maxCheckBytes, func(r *http.Request, in *resetRequest) (policy.ResetResult, error) {
 		req, err := in.Request()
 		if err != nil {
 			return policy.ResetResult{}, err

@@ -31,23 +31,23 @@ func parseHash(text string) (hash policy.KeyHash, err error) {
 	return hash, nil
 }
 
-// APIKeyPage is the response to GET /v1/api-keys.
-type APIKeyPage struct {
+// apiKeyPage is the response to GET /v1/api-keys.
+type apiKeyPage struct {
 	Keys []policy.APIKey `json:"keys"`
 	Next string          `json:"next,omitempty"`
 }
 
-func (a *Admin) apiKeys(r *http.Request) (APIKeyPage, error) {
+func (a *Admin) apiKeys(r *http.Request) (apiKeyPage, error) {
 	q, err := pageQuery(r, "hash", "tenant", "user", "tenant_prefix")
 	if err != nil {
-		return APIKeyPage{}, err
+		return apiKeyPage{}, err
 	}
 	page, err := a.Node.ListAPIKeys(r.Context(), q)
-	return APIKeyPage{append([]policy.APIKey{}, page.Keys...), page.Next}, err
+	return apiKeyPage{append([]policy.APIKey{}, page.Keys...), page.Next}, err
 }
 
-// APIKeyItem is an item of POST /v1/api-keys. It sets or revokes one key, or changes only its expiry.
-type APIKeyItem struct {
+// apiKeyItem is an item of POST /v1/api-keys. It sets or revokes one key, or changes only its expiry.
+type apiKeyItem struct {
 	Hash      string   `json:"hash"`
 	User      string   `json:"user,omitempty"`
 	Tenant    string   `json:"tenant,omitempty"`
@@ -59,7 +59,7 @@ type APIKeyItem struct {
 	Hint      string   `json:"hint,omitempty"`
 }
 
-func (in *APIKeyItem) key(dryRun bool) (k policy.APIKey, err error) {
+func (in *apiKeyItem) key(dryRun bool) (k policy.APIKey, err error) {
 	k = policy.APIKey{User: in.User, Tenant: in.Tenant, Tier: in.Tier, Name: in.Name, Hint: in.Hint}
 	if k.Hash, err = parseHash(in.Hash); err != nil {
 		return k, err
@@ -93,7 +93,7 @@ func (a *Admin) setAPIKeys(r *http.Request, in *KeysRequest) (batchResponse, err
 		return batchResponse{}, invalid(`want {"keys": [{"hash", "user", "tenant", "tier", "addresses"}]}`)
 	}
 	query := r.URL.Query()
-	convert := func(item *APIKeyItem) (policy.APIKey, error) {
+	convert := func(item *apiKeyItem) (policy.APIKey, error) {
 		k, err := item.key(in.DryRun)
 		k.Partial, k.Restore = query.Get("partial") == "true", query.Get("restore") == "true"
 		return k, err

@@ -149,8 +149,8 @@ func withExpiry(override json.RawMessage, expiresAt string) (string, error) {
 	return string(text), err
 }
 
-// OverridePage is the response to GET /v1/limits.
-type OverridePage struct {
+// overridePage is the response to GET /v1/limits.
+type overridePage struct {
 	Keys    []ListedOverride `json:"keys"`
 	Next    string           `json:"next,omitempty"`
 	Unnamed int              `json:"unnamed,omitempty"`
@@ -166,13 +166,13 @@ type ListedOverride struct {
 	Number uint64          `json:"number"`
 }
 
-func (a *Admin) overrides(r *http.Request) (OverridePage, error) {
+func (a *Admin) overrides(r *http.Request) (overridePage, error) {
 	q, err := pageQuery(r, "policy", "prefix")
 	if err != nil {
-		return OverridePage{}, err
+		return overridePage{}, err
 	}
 	page, err := a.Node.ListLimits(r.Context(), q)
-	return OverridePage{convertAll(page.Keys, overrideCache{}.listed), page.Next, page.Unnamed}, err
+	return overridePage{convertAll(page.Keys, overrideCache{}.listed), page.Next, page.Unnamed}, err
 }
 
 // An overrideCache maps the text of an override to its canonical JSON, in which equivalent

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
@@ -60,13 +61,13 @@ wider than a /8 or a /16 of IPv6, or that overlaps the node's --trusted-networks
   drossel block add 2001:db8:1:2::/64`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			in := map[string]any{"network": args[0], "force": force}
+			in := api.BlockRequest{Network: args[0], Force: force}
 			expiresAt, err := expiry.Value(cmd)
 			if err != nil {
 				return err
 			}
 			if expiresAt != "" {
-				in["expires_at"] = expiresAt
+				in.ExpiresAt = &expiresAt
 			}
 			return askBlocks(cmd, addr, http.MethodPost, "/v1/blocks", in, printAddedBlock)
 		},
@@ -119,9 +120,9 @@ With the name of a list, it removes the whole list.
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if looksLikeListName(args[0]) {
-				return changeBlockList(cmd, addr, "/v1/blocks/lists/remove", map[string]string{"name": args[0]})
+				return changeBlockList(cmd, addr, "/v1/blocks/lists/remove", api.BlockListRequest{Name: args[0]})
 			}
-			in := map[string]string{"network": args[0]}
+			in := api.BlockRequest{Network: args[0]}
 			return askBlocks(cmd, addr, http.MethodPost, "/v1/blocks/remove", in, printRemovedBlock)
 		},
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/english"
@@ -49,7 +50,7 @@ at most 100 lists, with 1,000,000 networks in all.
 			if err != nil {
 				return fmt.Errorf("nothing was imported: %w", err)
 			}
-			in := map[string]any{"name": args[0], "networks": networks, "force": force}
+			in := api.BlockListRequest{Name: args[0], Networks: networks, Force: force}
 			return changeBlockList(cmd, addr, "/v1/blocks/lists", in)
 		},
 	}

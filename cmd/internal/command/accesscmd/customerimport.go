@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/cmd/internal/command/bulk"
 	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
@@ -151,7 +152,7 @@ func (im *customerImport) send(ctx context.Context, batch []bulk.Line, dryRun bo
 	}
 	var out struct{ Results []bulk.Result }
 	err := im.client.AskWithin(ctx, remote.SlowTimeout, http.MethodPost, "/v1/customers",
-		map[string]any{"customers": items}, &out)
+		api.CustomersRequest{Customers: items}, &out)
 	if err == nil && len(out.Results) != len(batch) {
 		err = cli.Unknown(fmt.Errorf("%s returned results for %d of %d lines",
 			im.client.Addr, len(out.Results), len(batch)))

@@ -65,18 +65,11 @@ or none answered.`,
 		Example: "  drossel token new shop --policies 'shop-*' --from 10.0.0.0/8 --rate 5000/s > shop.token",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			in := map[string]any{"name": args[0], "role": role, "policies": policies, "networks": networks}
-			if rate != "" {
-				in["rate"] = rate
-			}
-			if allowReset {
-				in["reset"] = true
-			}
-			if force {
-				in["force"] = true
+			in := api.TokenRequest{
+				Name: args[0], Role: role, Policies: policies, Networks: networks, Rate: rate, Reset: allowReset, Force: force,
 			}
 			if lifetime != 0 {
-				in["lasts"] = lifetime.String()
+				in.Lasts = new(lifetime.String())
 			}
 			var created api.TokenResponse
 			client := remote.Client{Addr: addr}
@@ -248,7 +241,7 @@ none answered.`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var c node.TokenChange
-			in := map[string]any{"name": args[0], "force": force}
+			in := api.RevokeRequest{Name: args[0], Force: force}
 			client := remote.Client{Addr: addr}
 			if err := client.Ask(cmd.Context(), http.MethodPost, "/v1/tokens/revoke", in, &c); err != nil {
 				return err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
@@ -286,12 +287,8 @@ answer.`,
 		Example: "  drossel members rm n2 --addr 127.0.0.1:7082",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			in := struct {
-				Member string `json:"member"`
-			}{args[0]}
-			var out struct {
-				Forgotten string `json:"forgotten"`
-			}
+			in := api.ForgetMemberRequest{Member: args[0]}
+			var out api.ForgetMemberResponse
 			client := remote.Client{Addr: addr}
 			if err := client.Ask(cmd.Context(), http.MethodPost, "/v1/members/forget", in, &out); err != nil {
 				return err

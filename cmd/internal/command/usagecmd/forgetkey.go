@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
@@ -43,17 +44,17 @@ Exit codes: 0 all removed, 1 invalid key, 2 something was unreachable, so try ag
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			args = remote.Client{Addr: addr}.KeyArgs(cmd.Context(), args)
-			in := map[string]any{"dry_run": dry, "keep_counts": keep}
+			in := api.ForgetKeyRequest{DryRun: dry, KeepCounts: keep}
 			name, value, ok := strings.Cut(attribute, "=")
 			switch {
 			case attribute != "" && (!ok || name == "" || value == "" || len(args) > 0):
 				return errors.New("want --attr NAME=VALUE, and no policy")
 			case attribute != "":
-				in["attribute"], in["value"] = name, value
+				in.Attribute, in.Value = name, value
 			case len(args) < 2:
 				return errors.New("want a policy and the parts of a key, or --attr NAME=VALUE")
 			default:
-				in["policy"], in["parts"] = args[0], args[1:]
+				in.Policy, in.Parts = args[0], args[1:]
 			}
 			var f node.ForgottenKeys
 			client := remote.Client{Addr: addr}
