@@ -15,7 +15,8 @@ import (
 func TestListenerMetrics(t *testing.T) {
 	doors := metrics.Doors{door.GRPC: new(door.Counts), door.Envoy: new(door.Counts)}
 	n := start(t)
-	doors[door.Envoy].Of(n).Check(t.Context(), policy.Request{Policy: "nobody's"})
+	reqs := []policy.Request{{Policy: "nobody's"}}
+	doors[door.Envoy].Record(t.Context(), door.Check, door.Uptime(), reqs, n.CheckBatch(t.Context(), reqs), 0)
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(doors, metrics.NewCollector(n))
 	want := `

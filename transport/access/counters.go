@@ -9,7 +9,7 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// Cells is the equivalent of Limiter for the Redis listener: it wraps next so that callers are
+// Cells is the equivalent of Enforce for the Redis listener: it wraps next so that callers are
 // restricted by their access tokens. A token that is limited to certain policies can access only
 // the keys that those policies name, and cannot delete keys by prefix.
 func Cells(next door.Cells, rates door.Limiter, policies func() *policy.Set) door.Cells {

@@ -121,7 +121,7 @@ func (g *Guard) Hook(d Door) door.Authenticate {
 		if err == nil && audited {
 			ctx = g.withLockout(WithWho(ctx, identify(c, e)))
 		}
-		// Return unless there are restrictions for Limiter to enforce.
+		// Return unless there are restrictions for Enforce.
 		if err == nil && (e == nil || needed == Admin || e.Policies == nil && e.limit == nil) {
 			return ctx, nil
 		}
@@ -137,7 +137,7 @@ func (g *Guard) Hook(d Door) door.Authenticate {
 
 // isGateway reports whether method is a gateway's authorization subrequest. A gateway would relay a
 // 401 to its client, who would be asked to log in through no fault of their own. The hook therefore
-// lets such a call through and Limiter fails it, so that the handler responds with 500.
+// lets such a call through and Enforce fails it, so that the handler responds with 500.
 func isGateway(method string) bool {
 	_, path, _ := strings.Cut(method, " ")
 	return path == "/v1/auth" || strings.HasPrefix(path, "/v1/auth/")

@@ -163,7 +163,7 @@ func TestGatewayIsNotItsClient(t *testing.T) {
 		t.Fatal(err)
 	}
 	lim := new(counting)
-	if _, err := Limiter(lim, lim).Check(ctx, policy.Request{}); !errors.Is(err, door.ErrUnauthenticated) || lim.checks != 0 {
+	if err := (enforced{lim}).call(ctx, door.Check, policy.Request{})[0].Err; !errors.Is(err, door.ErrUnauthenticated) || lim.checks != 0 {
 		t.Errorf("%v after %d checks", err, lim.checks)
 	}
 }
@@ -188,10 +188,18 @@ func TestForgedTokens(t *testing.T) {
 			t.Fatal(err)
 		}
 		lim := new(counting)
-		if _, err := Limiter(lim, lim).Check(ctx, policy.Request{Policy: "api"}); err != nil || lim.checks != 1 {
+		if err := (enforced{lim}).call(ctx, door.Check, policy.Request{Policy: "api"})[0].Err; err != nil || lim.checks != 1 {
 			t.Errorf("%s: %v after %d checks", name, err, lim.checks)
 		}
 	}
+}
+
+// An enforced is a limiter behind Enforce.
+type enforced struct{ door.Limiter }
+
+func (l enforced) call(ctx context.Context, call door.Call, reqs ...policy.Request) []policy.Result {
+	var refusals door.Refusals
+	return refusals.Merge(l.CheckBatch(ctx, Enforce(ctx, l.Limiter, call, reqs, &refusals)))
 }
 
 // counting allows everything, and as many checks by tokens as left says.
@@ -222,29 +230,29 @@ func TestPoliciesAndRate(t *testing.T) {
 		t.Fatal(err)
 	}
 	inner := &counting{left: 10}
-	lim := Limiter(inner, inner)
+	lim := enforced{inner}
 	for name, want := range map[string]error{"api": nil, "shop-eu": nil, "apis": door.ErrForbidden, "": door.ErrForbidden} {
-		if _, err := lim.Check(ctx, policy.Request{Policy: name}); !errors.Is(err, want) || want == nil && err != nil {
+		if err := lim.call(ctx, door.Check, policy.Request{Policy: name})[0].Err; !errors.Is(err, want) || want == nil && err != nil {
 			t.Errorf("policy %q: %v, want %v", name, err, want)
 		}
 	}
-	if r := lim.CheckBatch(ctx, []policy.Request{{Policy: "api"}, {Policy: "other"}}); !errors.Is(r[0].Err, door.ErrForbidden) || inner.left != 8 {
+	if r := lim.call(ctx, door.Batch, policy.Request{Policy: "api"}, policy.Request{Policy: "other"}); !errors.Is(r[0].Err, door.ErrForbidden) || inner.left != 8 {
 		t.Errorf("a batch with a wrong policy: %v, %d left", r, inner.left)
 	}
-	if r := lim.CheckTogether(ctx, make8("api")); r[0].Err != nil || inner.left != 0 {
+	if r := lim.call(ctx, door.Together, make8("api")...); r[0].Err != nil || inner.left != 0 {
 		t.Errorf("a batch: %v, %d left", r, inner.left)
 	}
-	if d, err := lim.Check(ctx, policy.Request{Policy: "api"}); err != nil || d.Allowed || inner.checks != 10 {
-		t.Errorf("more than its rate: %+v, %v after %d", d, err, inner.checks)
+	if r := lim.call(ctx, door.Check, policy.Request{Policy: "api"})[0]; r.Err != nil || r.Decision.LimitName != "token" || inner.checks != 10 {
+		t.Errorf("more than its rate: %+v after %d", r, inner.checks)
 	}
 }
 
 // TestTokenRateCannotBeRefunded: who has a token knows its hash, and must not be able to fill its bucket.
 func TestTokenRateCannotBeRefunded(t *testing.T) {
 	inner := new(counting)
-	lim, req := Limiter(inner, inner), policy.Request{Policy: ratePolicy, Key: HashOf("drossel_a").String(), Refund: true}
-	_, err := lim.Check(t.Context(), req)
-	if r := lim.CheckBatch(t.Context(), []policy.Request{{Policy: "api"}, req}); !errors.Is(err, policy.ErrInvalid) || !errors.Is(r[1].Err, policy.ErrInvalid) || inner.checks > 0 {
+	lim, req := enforced{inner}, policy.Request{Policy: ratePolicy, Key: HashOf("drossel_a").String(), Refund: true}
+	err := lim.call(t.Context(), door.Check, req)[0].Err
+	if r := lim.call(t.Context(), door.Batch, policy.Request{Policy: "api"}, req); !errors.Is(err, policy.ErrInvalid) || !errors.Is(r[1].Err, policy.ErrInvalid) || inner.checks > 0 {
 		t.Errorf("%v, %v", err, r)
 	}
 }

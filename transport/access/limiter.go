@@ -12,7 +12,7 @@ import (
 
 type callerKey struct{}
 
-// caller is what the Guard passes to Limiter, through the context, about a restricted or rejected
+// caller is what the Guard passes to Enforce, through the context, about a restricted or rejected
 // caller.
 type caller struct {
 	entry   *entry // the caller's token
@@ -21,69 +21,47 @@ type caller struct {
 	call    *door.Caller
 }
 
-// Limiter wraps next so that callers admitted by a Guard are restricted to the policies and rate
-// limits of their access tokens. rates enforces those rate limits. It should be the node itself, so
-// that they apply across the cluster.
-//
-// Checks beyond a token's rate are denied instead of failing with an error. Many callers fail open,
-// so an error would let anyone who floods such a caller disable all its limits.
-func Limiter(next, rates door.Limiter) door.Limiter { return limiter{next, rates} }
-
-type limiter struct{ next, rates door.Limiter }
-
 // ratePolicy is the policy name under which the checks of access tokens are counted. Callers may
 // not use it, or they could refund their own token's usage.
 const ratePolicy = "(token)"
 
 var errReserved = fmt.Errorf("%w: the policy %s is reserved for access tokens", policy.ErrInvalid, ratePolicy)
 
-// Check implements door.Limiter.
-func (l limiter) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
-	if req.Policy == ratePolicy {
-		return policy.Decision{}, errReserved
+// Enforce restricts a caller whom a Guard has admitted to the policies and the rate limit of their access
+// token. It returns the requests that they may make, and adds the others to refusals. n counts the rate limit.
+// It should be the node itself, so that the limit applies across the cluster.
+//
+// Checks beyond a token's rate are denied instead of failing with an error. Many callers fail open,
+// so an error would let anyone who floods such a caller disable all its limits.
+func Enforce(ctx context.Context, n door.Limiter, call door.Call, reqs []policy.Request, refusals *door.Refusals) []policy.Request {
+	if call.IsUpdate() || len(reqs) == 0 { // an update needs the ID of a reservation, which was permitted
+		return reqs
 	}
-	if c, ok := ctx.Value(callerKey{}).(*caller); ok {
-		if rejection := l.enforce(ctx, c, []policy.Request{req}); rejection != nil {
-			return rejection.Decision, rejection.Err
-		}
+	l := limiter{n}
+	if rejection := l.enforce(ctx, reqs); rejection != nil { // all requests come from the same caller
+		return refusals.Refuse(reqs, nil, *rejection)
 	}
-	if l.refundsByID(req) {
-		return policy.Decision{}, errRefundByID
+	switch {
+	case !slices.ContainsFunc(reqs, l.refundsByID):
+		return reqs
+	case call == door.Batch:
+		return refusals.Refuse(reqs, l.refundsByID, policy.Result{Err: errRefundByID})
 	}
-	return l.next.Check(ctx, req)
+	return refusals.Refuse(reqs, nil, policy.Result{Err: errRefundByID})
 }
 
-// CheckBatch implements door.Limiter.
-func (l limiter) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result {
-	return l.checkAll(ctx, reqs, l.checkPermitted)
-}
-
-// CheckTogether implements door.Limiter.
-func (l limiter) CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result {
-	if slices.ContainsFunc(reqs, l.refundsByID) {
-		return slices.Repeat([]policy.Result{{Err: errRefundByID}}, len(reqs))
-	}
-	return l.checkAll(ctx, reqs, l.next.CheckTogether)
-}
-
-// checkAll passes reqs to check if the caller's token permits all of them. Otherwise every request
-// gets the same rejection, because they all come from the same caller.
-func (l limiter) checkAll(
-	ctx context.Context, reqs []policy.Request, check func(context.Context, []policy.Request) []policy.Result,
-) []policy.Result {
-	if slices.ContainsFunc(reqs, func(r policy.Request) bool { return r.Policy == ratePolicy }) {
-		return slices.Repeat([]policy.Result{{Err: errReserved}}, len(reqs))
-	}
-	if c, ok := ctx.Value(callerKey{}).(*caller); ok && len(reqs) > 0 {
-		if rejection := l.enforce(ctx, c, reqs); rejection != nil {
-			return slices.Repeat([]policy.Result{*rejection}, len(reqs))
-		}
-	}
-	return check(ctx, reqs)
-}
+// A limiter enforces access tokens, and counts their rate limits in rates.
+type limiter struct{ rates door.Limiter }
 
 // enforce returns the result for reqs if the caller's token does not permit them, or else nil.
-func (l limiter) enforce(ctx context.Context, c *caller, reqs []policy.Request) *policy.Result {
+func (l limiter) enforce(ctx context.Context, reqs []policy.Request) *policy.Result {
+	if slices.ContainsFunc(reqs, func(r policy.Request) bool { return r.Policy == ratePolicy }) {
+		return &policy.Result{Err: errReserved}
+	}
+	c, isRestricted := ctx.Value(callerKey{}).(*caller)
+	if !isRestricted {
+		return nil
+	}
 	if c.refused != nil {
 		return &policy.Result{Err: c.refused}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // Pauser wraps p so that a caller admitted by a Guard may pause only what its access token may check.
-// A pause counts as a check against the token's rate limit, which rates enforces as in Limiter.
+// A pause counts as a check against the token's rate limit, which rates counts as in Enforce.
 func Pauser(p door.Pauser, rates door.Limiter) door.Pauser { return pauser{p, limiter{rates: rates}} }
 
 type pauser struct {

@@ -1,9 +1,7 @@
 package access
 
 import (
-	"context"
 	"fmt"
-	"slices"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/internal/backend"
@@ -25,24 +23,4 @@ func (l limiter) refundsByID(req policy.Request) bool {
 	set := backend.Of(l.rates).Policies()
 	keys := set.APIKeys()
 	return keys.Denies(policy.KeyMissing) && keys.Verifies(&req) && req.Attributes[keys.Attribute] == "" && !set.WaivesKey(&req)
-}
-
-// checkPermitted decides a batch, in which a refund by ID does not fail the other requests.
-func (l limiter) checkPermitted(ctx context.Context, reqs []policy.Request) []policy.Result {
-	if !slices.ContainsFunc(reqs, l.refundsByID) {
-		return l.next.CheckBatch(ctx, reqs)
-	}
-	results := slices.Repeat([]policy.Result{{Err: errRefundByID}}, len(reqs))
-	var permitted []policy.Request
-	var indexes []int
-	for i, req := range reqs {
-		if !l.refundsByID(req) {
-			permitted = append(permitted, req)
-			indexes = append(indexes, i)
-		}
-	}
-	for i, r := range l.next.CheckBatch(ctx, permitted) {
-		results[indexes[i]] = r
-	}
-	return results
 }

@@ -1,7 +1,6 @@
 package access
 
 import (
-	"context"
 	"errors"
 	"testing"
 	"time"
@@ -9,30 +8,6 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/door"
 )
-
-// desk counts what it is asked.
-type desk struct{ reserved, others int }
-
-func (d *desk) Reserve(context.Context, policy.ReserveRequest) (policy.Reservation, error) {
-	d.reserved++
-	return policy.Reservation{Decision: policy.Decision{Allowed: true}, ID: "r"}, nil
-}
-func (d *desk) Begin(context.Context, string) (r policy.Reservation, err error) {
-	d.others++
-	return r, nil
-}
-func (d *desk) Extend(context.Context, string, map[string]int64) (r policy.Reservation, err error) {
-	d.others++
-	return r, nil
-}
-func (d *desk) Settle(context.Context, string, map[string]int64) (s policy.Settlement, err error) {
-	d.others++
-	return s, nil
-}
-func (d *desk) Cancel(context.Context, string) error {
-	d.others++
-	return nil
-}
 
 // TestReserving: a token reserves for the policies that it may check, and as often. What it has reserved it may always settle.
 func TestReserving(t *testing.T) {
@@ -49,27 +24,25 @@ func TestReserving(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	d := new(desk)
-	r := Reservations(d, &counting{left: 2})
-	ask := func(name string) (policy.Reservation, error) {
-		return r.Reserve(ctx, policy.ReserveRequest{Request: policy.Request{Policy: name}})
+	inner := &counting{left: 2}
+	ask := func(call door.Call, name string) policy.Result {
+		return enforced{inner}.call(ctx, call, policy.Request{Policy: name})[0]
 	}
-	if _, err := ask("other"); !errors.Is(err, door.ErrForbidden) || d.reserved != 0 {
-		t.Errorf("another policy: %v", err)
+	if got := ask(door.Reserve, "other"); !errors.Is(got.Err, door.ErrForbidden) || inner.checks != 0 {
+		t.Errorf("another policy: %v", got.Err)
 	}
-	if _, err := ask(ratePolicy); !errors.Is(err, policy.ErrInvalid) || d.reserved != 0 {
-		t.Errorf("the rate of tokens: %v", err)
+	if got := ask(door.Reserve, ratePolicy); !errors.Is(got.Err, policy.ErrInvalid) || inner.checks != 0 {
+		t.Errorf("the rate of tokens: %v", got.Err)
 	}
-	for i, want := range []bool{true, true, false} {
-		if got, err := ask("api"); err != nil || got.Allowed != want || want != (got.ID != "") || !want && got.LimitName != "token" {
-			t.Errorf("reservation %d of 2 a second: %+v, %v", i+1, got, err)
+	for i, want := range []string{"", "", "token"} {
+		if got := ask(door.Reserve, "api"); got.Err != nil || got.Decision.LimitName != want {
+			t.Errorf("reservation %d of 2 a second: %+v", i+1, got)
 		}
 	}
-	r.Begin(ctx, "r")
-	r.Extend(ctx, "r", nil)
-	r.Settle(ctx, "r", nil)
-	r.Cancel(ctx, "r")
-	if d.reserved != 2 || d.others != 4 {
-		t.Errorf("%+v, want 2 reservations and 4 other calls", d)
+	for _, call := range []door.Call{door.Begin, door.Extend, door.Settle, door.Cancel} {
+		ask(call, "")
+	}
+	if inner.checks != 6 {
+		t.Errorf("%d calls reached the node, want 2 reservations and 4 others", inner.checks)
 	}
 }

@@ -30,7 +30,7 @@ func (g *Guard) grantsReset(c *door.Caller) bool {
 const resetAdvice = "an application needs an access token from drossel token new --allow-reset"
 
 // Resetter wraps r so that a caller admitted by a Guard may reset only the policies of its access token.
-// A reset counts as a check against the token's rate limit, which rates enforces as in Limiter.
+// A reset counts as a check against the token's rate limit, which rates counts as in Enforce.
 func Resetter(r door.Resetter, rates door.Limiter) door.Resetter {
 	return resetter{r, limiter{rates: rates}}
 }
@@ -51,18 +51,12 @@ func (r resetter) Reset(ctx context.Context, req policy.ResetRequest) (res polic
 // permitChange counts a reset or a pause as a check of its key, and returns an error if the caller's access
 // token does not allow that check.
 func (l limiter) permitChange(ctx context.Context, req policy.Request) error {
-	if req.Policy == ratePolicy {
-		return errReserved
+	switch rejection := l.enforce(ctx, []policy.Request{req}); {
+	case rejection == nil:
+		return nil
+	case rejection.Err != nil:
+		return rejection.Err
 	}
-	if c, ok := ctx.Value(callerKey{}).(*caller); ok {
-		switch rejection := l.enforce(ctx, c, []policy.Request{req}); {
-		case rejection == nil:
-		case rejection.Err != nil:
-			return rejection.Err
-		default:
-			return fmt.Errorf("%w: access token %q exceeds its rate limit of %s: retry later",
-				policy.ErrUnavailable, c.entry.Name, c.entry.Rate)
-		}
-	}
-	return nil
+	token := ctx.Value(callerKey{}).(*caller).entry
+	return fmt.Errorf("%w: access token %q exceeds its rate limit of %s: retry later", policy.ErrUnavailable, token.Name, token.Rate)
 }

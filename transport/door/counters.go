@@ -23,7 +23,7 @@ type countedCells struct {
 }
 
 func (c countedCells) ApplyCells(ctx context.Context, calls []cell.Call) {
-	start := uptime()
+	start := Uptime()
 	c.Cells.ApplyCells(ctx, calls)
 	var allowed uint64
 	for i := range calls {

@@ -58,41 +58,25 @@ type Limiter interface {
 	CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result
 }
 
-// Of wraps lim so that c counts and times its calls. Each request of a batch is counted separately.
-func (c *Counts) Of(lim Limiter) Limiter { return countedLimiter{lim, c} }
-
-type countedLimiter struct {
-	lim    Limiter
-	counts *Counts
-}
-
-func (c countedLimiter) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
-	start := uptime()
-	d, err := c.lim.Check(ctx, req)
-	c.counts.add(&d, err)
-	c.counts.observeCheck(ctx, start, d.Waited, err != nil && req.MaxWait > 0)
-	return d, err
-}
-
-func (c countedLimiter) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result {
-	start := uptime()
-	return c.recordBatch(ctx, start, reqs, c.lim.CheckBatch(ctx, reqs))
-}
-
-func (c countedLimiter) CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result {
-	start := uptime()
-	return c.recordBatch(ctx, start, reqs, c.lim.CheckTogether(ctx, reqs))
-}
-
-func (c countedLimiter) recordBatch(
-	ctx context.Context, start time.Duration, reqs []policy.Request, results []policy.Result,
-) []policy.Result {
+// Record counts and times a call that began at the Uptime start, and ends now. results are the node's, for
+// reqs. Each request of a batch is counted separately, and so are the refused ones that did not reach the node.
+func (c *Counts) Record(ctx context.Context, call Call, start time.Duration, reqs []policy.Request, results []policy.Result, refused int) {
+	if call.IsUpdate() {
+		c.addUpdate(call, results)
+		c.observe(ctx, start)
+		return
+	}
+	if refused > 0 {
+		c.failed.Add(uint64(refused))
+	}
 	waited, failedWaiter := time.Duration(0), false
 	for i := range results {
-		c.counts.add(&results[i].Decision, results[i].Err)
+		c.add(&results[i].Decision, results[i].Err)
 		waited = max(waited, results[i].Decision.Waited)
-		failedWaiter = failedWaiter || results[i].Err != nil && i < len(reqs) && reqs[i].MaxWait > 0
+		failedWaiter = failedWaiter || results[i].Err != nil && reqs[i].MaxWait > 0
 	}
-	c.counts.observeCheck(ctx, start, waited, failedWaiter)
-	return results
+	// A call that failed while it was allowed to wait does not report how long it has waited.
+	if !failedWaiter || ctx.Err() == nil {
+		c.observe(ctx, start+waited)
+	}
 }

@@ -107,27 +107,29 @@ func TestOptions(t *testing.T) {
 	}
 }
 
-// verdicts answers what it is.
-type verdicts []policy.Result
-
-func (v verdicts) Check(context.Context, policy.Request) (policy.Decision, error) {
-	return v[0].Decision, v[0].Err
-}
-func (v verdicts) CheckBatch(context.Context, []policy.Request) []policy.Result    { return v }
-func (v verdicts) CheckTogether(context.Context, []policy.Request) []policy.Result { return v }
-
 func TestCounts(t *testing.T) {
 	var c door.Counts
-	yes, no := policy.Decision{Allowed: true, Degraded: true}, policy.Decision{}
-	lim := c.Of(verdicts{{Decision: yes}, {Decision: no}, {Err: policy.ErrInvalid}})
-	if d, err := lim.Check(t.Context(), policy.Request{}); d != yes || err != nil {
-		t.Errorf("Check: %+v %v", d, err)
-	}
-	lim.CheckBatch(t.Context(), nil)
-	if got := lim.CheckTogether(t.Context(), nil); len(got) != 3 || got[2].Err == nil {
-		t.Errorf("CheckTogether: %+v", got)
-	}
-	if got, want := c.Stats(), (door.Stats{Allowed: 3, Denied: 2, Failed: 2, Degraded: 3}); got != want {
+	results := []policy.Result{{Decision: policy.Decision{Allowed: true, Degraded: true}}, {}, {Err: policy.ErrInvalid}}
+	reqs := make([]policy.Request, len(results))
+	c.Record(t.Context(), door.Check, 0, reqs[:1], results[:1], 0)
+	c.Record(t.Context(), door.Batch, 0, reqs, results, 4)
+	c.Record(t.Context(), door.Together, 0, reqs, results, 0)
+	if got, want := c.Stats(), (door.Stats{Allowed: 3, Denied: 2, Failed: 6, Degraded: 3}); got != want {
 		t.Errorf("%+v, want %+v", got, want)
+	}
+}
+
+func TestRefusalsKeepPositions(t *testing.T) {
+	var r door.Refusals
+	reqs := []policy.Request{{Key: "a"}, {Key: "b"}, {Key: "c"}, {Key: "d"}}
+	for key, err := range map[string]error{"a": door.ErrForbidden, "c": door.ErrOverloaded} {
+		reqs = r.Refuse(reqs, func(req policy.Request) bool { return req.Key == key }, policy.Result{Err: err})
+	}
+	if len(reqs) != 2 {
+		t.Fatalf("%v are pending", reqs)
+	}
+	got := r.Merge([]policy.Result{{Decision: policy.Decision{Policy: reqs[0].Key}}, {Decision: policy.Decision{Policy: reqs[1].Key}}})
+	if len(got) != 4 || got[0].Err != door.ErrForbidden || got[1].Decision.Policy != "b" || got[2].Err != door.ErrOverloaded || got[3].Decision.Policy != "d" {
+		t.Errorf("%+v", got)
 	}
 }

@@ -56,20 +56,12 @@ type latencies struct {
 
 var processStart = time.Now()
 
-// uptime reads only the monotonic clock. time.Now would read the wall clock too.
-func uptime() time.Duration { return time.Since(processStart) }
-
-// observeCheck records a call's latency, excluding its time in a queue. A call that failed while it
-// was allowed to wait does not report that time, so it is skipped if its caller gave up.
-func (c *Counts) observeCheck(ctx context.Context, start, waited time.Duration, failedWaiter bool) {
-	if !failedWaiter || ctx.Err() == nil {
-		c.observe(ctx, start+waited)
-	}
-}
+// Uptime reads only the monotonic clock. time.Now would read the wall clock too.
+func Uptime() time.Duration { return time.Since(processStart) }
 
 // observe records the latency of a call that started at the given uptime and ends now.
 func (c *Counts) observe(ctx context.Context, start time.Duration) {
-	h, took := &c.latency, max(0, uptime()-start)
+	h, took := &c.latency, max(0, Uptime()-start)
 	i := h.Observe(latencyBounds[:], took)
 	if c.sampledTrace == nil {
 		return

@@ -11,16 +11,11 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// slow takes as many nanoseconds as a request costs.
-type slow struct{ door.Limiter }
-
-func (slow) Check(_ context.Context, req policy.Request) (policy.Decision, error) {
-	time.Sleep(time.Duration(req.Cost))
-	return policy.Decision{Allowed: true}, nil
-}
-
-func (slow) CheckBatch(_ context.Context, reqs []policy.Request) []policy.Result {
-	return make([]policy.Result, len(reqs))
+// record records a call that takes the given time.
+func record(ctx context.Context, c *door.Counts, call door.Call, took time.Duration, req policy.Request, results ...policy.Result) {
+	start := door.Uptime()
+	time.Sleep(took)
+	c.Record(ctx, call, start, slices.Repeat([]policy.Request{req}, len(results)), results, 0)
 }
 
 func TestLatency(t *testing.T) {
@@ -29,10 +24,10 @@ func TestLatency(t *testing.T) {
 		var trace byte
 		c.KeepExemplars(func(context.Context) ([16]byte, bool) { trace++; return [16]byte{trace}, trace <= 2 })
 		for _, took := range []time.Duration{time.Minute, time.Millisecond, time.Millisecond + 1} {
-			c.Of(slow{}).Check(t.Context(), policy.Request{Cost: int64(took)})
+			record(t.Context(), &c, door.Check, took, policy.Request{}, policy.Result{})
 		}
-		c.Of(slow{}).CheckBatch(t.Context(), make([]policy.Request, 7))
-		c.OfReservations(desk{}).Cancel(t.Context(), "")
+		record(t.Context(), &c, door.Batch, 0, policy.Request{}, make([]policy.Result, 7)...)
+		record(t.Context(), &c, door.Cancel, 0, policy.Request{}, policy.Result{})
 		l := c.Latency()
 		if l.Count != 5 || l.Sum != time.Minute+2*time.Millisecond+1 {
 			t.Errorf("%d calls took %v", l.Count, l.Sum)
@@ -51,37 +46,18 @@ func TestLatency(t *testing.T) {
 func TestLatencyDoesNotAllocate(t *testing.T) {
 	var c door.Counts
 	c.KeepExemplars(func(context.Context) ([16]byte, bool) { return [16]byte{1}, true })
-	lim := c.Of(slow{})
-	if n := testing.AllocsPerRun(100, func() { lim.Check(t.Context(), policy.Request{}) }); n != 0 {
+	reqs, results := make([]policy.Request, 1), make([]policy.Result, 1)
+	if n := testing.AllocsPerRun(100, func() { c.Record(t.Context(), door.Check, door.Uptime(), reqs, results, 0) }); n != 0 {
 		t.Errorf("%v allocations for a check", n)
 	}
 }
 
 func BenchmarkCounts(b *testing.B) {
-	for name, lim := range map[string]door.Limiter{"bare": slow{}, "counted": new(door.Counts).Of(slow{})} {
-		b.Run(name, func(b *testing.B) {
-			ctx := b.Context()
-			for b.Loop() {
-				lim.Check(ctx, policy.Request{})
-			}
-		})
+	var c door.Counts
+	ctx, reqs, results := b.Context(), make([]policy.Request, 1), make([]policy.Result, 1)
+	for b.Loop() {
+		c.Record(ctx, door.Check, door.Uptime(), reqs, results, 0)
 	}
-}
-
-// queued waits for as long as it may, and takes a millisecond more.
-type queued struct{ door.Limiter }
-
-func (queued) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
-	time.Sleep(req.MaxWait + time.Millisecond)
-	if ctx.Err() != nil {
-		return policy.Decision{}, ctx.Err()
-	}
-	return policy.Decision{Waited: req.MaxWait}, nil
-}
-
-func (q queued) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result {
-	d, err := q.Check(ctx, reqs[0])
-	return slices.Repeat([]policy.Result{{Decision: d, Err: err}}, len(reqs))
 }
 
 func TestLatencyWithoutWaits(t *testing.T) {
@@ -90,9 +66,11 @@ func TestLatencyWithoutWaits(t *testing.T) {
 		leaving, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		req := policy.Request{MaxWait: time.Minute}
-		for _, ctx := range []context.Context{leaving, t.Context()} {
-			c.Of(queued{}).Check(ctx, req)
-			c.Of(queued{}).CheckBatch(ctx, []policy.Request{req, req})
+		for ctx, result := range map[context.Context]policy.Result{
+			leaving: {Err: context.DeadlineExceeded}, t.Context(): {Decision: policy.Decision{Waited: req.MaxWait}},
+		} {
+			record(ctx, &c, door.Check, req.MaxWait+time.Millisecond, req, result)
+			record(ctx, &c, door.Batch, req.MaxWait+time.Millisecond, req, result, result)
 		}
 		if l := c.Latency(); l.Count != 2 || l.Sum != 2*time.Millisecond {
 			t.Errorf("%d calls took %v", l.Count, l.Sum)

@@ -51,57 +51,23 @@ func (c *callCounts) stats() CallStats {
 	return CallStats{c.done.Load(), c.denied.Load(), c.failed.Load()}
 }
 
-func (c *callCounts) add(allowed bool, err error) {
-	switch {
-	case err != nil:
-		c.failed.Add(1)
-	case allowed:
-		c.done.Add(1)
-	default:
-		c.denied.Add(1)
+// addUpdate counts a call on an existing reservation. results is empty if it was refused.
+func (c *Counts) addUpdate(call Call, results []policy.Result) {
+	counts := &c.cancel
+	switch call {
+	case Begin:
+		counts = &c.begin
+	case Extend:
+		counts = &c.extend
+	case Settle:
+		counts = &c.settle
 	}
-}
-
-// OfReservations wraps r so that c counts and times its calls. Reserve counts as a check.
-func (c *Counts) OfReservations(r Reservations) Reservations { return countedReservations{r, c} }
-
-type countedReservations struct {
-	r      Reservations
-	counts *Counts
-}
-
-func (c countedReservations) Reserve(ctx context.Context, req policy.ReserveRequest) (policy.Reservation, error) {
-	start := uptime()
-	r, err := c.r.Reserve(ctx, req)
-	c.counts.add(&r.Decision, err)
-	c.counts.observeCheck(ctx, start, r.Waited, err != nil && req.MaxWait > 0)
-	return r, err
-}
-
-func (c countedReservations) Begin(ctx context.Context, id string) (policy.Reservation, error) {
-	defer c.counts.observe(ctx, uptime())
-	r, err := c.r.Begin(ctx, id)
-	c.counts.begin.add(r.Allowed, err)
-	return r, err
-}
-
-func (c countedReservations) Extend(ctx context.Context, id string, to map[string]int64) (policy.Reservation, error) {
-	defer c.counts.observe(ctx, uptime())
-	r, err := c.r.Extend(ctx, id, to)
-	c.counts.extend.add(r.Allowed, err)
-	return r, err
-}
-
-func (c countedReservations) Settle(ctx context.Context, id string, used map[string]int64) (policy.Settlement, error) {
-	defer c.counts.observe(ctx, uptime())
-	s, err := c.r.Settle(ctx, id, used)
-	c.counts.settle.add(true, err)
-	return s, err
-}
-
-func (c countedReservations) Cancel(ctx context.Context, id string) error {
-	defer c.counts.observe(ctx, uptime())
-	err := c.r.Cancel(ctx, id)
-	c.counts.cancel.add(true, err)
-	return err
+	switch {
+	case len(results) == 0 || results[0].Err != nil:
+		counts.failed.Add(1)
+	case results[0].Decision.Allowed || call == Settle || call == Cancel:
+		counts.done.Add(1)
+	default:
+		counts.denied.Add(1)
+	}
 }

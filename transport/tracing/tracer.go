@@ -44,6 +44,38 @@ func (t *Tracer) start(ctx context.Context, name string) (context.Context, trace
 	return t.tracer.Start(ctx, name, t.options...)
 }
 
+// A Span is the span of a call that no wrapper traces. The zero Span records nothing.
+type Span struct {
+	tracer *Tracer
+	span   trace.Span
+	name   string
+}
+
+// Start begins the span of a call, such as "drossel.check". A nil Tracer returns ctx and the zero Span.
+func (t *Tracer) Start(ctx context.Context, name string) (context.Context, Span) {
+	if t == nil {
+		return ctx, Span{}
+	}
+	ctx, span := t.start(ctx, name)
+	return ctx, Span{t, span, name}
+}
+
+// End ends the span with the results of the call: one for each request of a batch, and otherwise one.
+func (s Span) End(ctx context.Context, results []policy.Result) {
+	switch s.name {
+	case "":
+		return
+	case "drossel.check_batch", "drossel.check_together":
+		s.tracer.recordAll(s.span, results)
+	case "drossel.settle", "drossel.cancel":
+		recordFailure(ctx, s.span)
+		s.tracer.recordError(s.span, results[0].Err)
+	default:
+		s.tracer.record(s.span, &results[0].Decision, results[0].Err)
+	}
+	s.span.End()
+}
+
 // Node has the methods of node.Node and single.Limiter that the middleware, the interceptors and
 // the gateway use.
 type Node interface {

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/cmd/internal/doctor"
@@ -53,7 +55,7 @@ func Handler(n *node.Node, cfg Config) (http.Handler, error) {
 	}
 	admin := &api.Admin{Node: n, Logger: cmp.Or(cfg.Logger, slog.Default()), HasOwnToken: own != nil}
 	routes, _ := admin.Config(new(doctor.Probe))
-	handler := web.Handler(access.Limiter(n, n), routes)
+	handler := web.Handler(limiter{n}, routes)
 
 	guard := access.New(access.Config{
 		Now: time.Now, Book: n.Tokens, Learned: n.KnowsTokens, Own: own, Routes: api.Roles(), Logger: routes.Logger,
@@ -74,6 +76,24 @@ func Handler(n *node.Node, cfg Config) (http.Handler, error) {
 			exposed.ServeHTTP(w, r)
 		}
 	}), nil
+}
+
+// A limiter decides the checks that access tokens permit.
+type limiter struct{ node *node.Node }
+
+func (l limiter) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
+	var refusals door.Refusals
+	if len(access.Enforce(ctx, l.node, door.Check, []policy.Request{req}, &refusals)) > 0 {
+		return l.node.Check(ctx, req)
+	}
+	result := refusals.Merge(nil)[0]
+	return result.Decision, result.Err
+}
+
+func (l limiter) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result {
+	var refusals door.Refusals
+	permitted := access.Enforce(ctx, l.node, door.Batch, reqs, &refusals)
+	return refusals.Merge(l.node.CheckBatch(ctx, permitted))
 }
 
 // listensOnLoopback reports whether r arrived at a loopback address, and its server names no other one.

@@ -7,7 +7,7 @@ import (
 	"sync"
 )
 
-// checkRoutes are the routes that services call for their requests. Auth counts /v1/auth, whose status is
+// checkRoutes are the routes that services call for their requests. AuthObserver counts /v1/auth, whose status is
 // meant for the gateway's client.
 var checkRoutes = []string{
 	"/v1/check", "/v1/check_batch", "/v1/wait", "/v1/pause",

@@ -111,24 +111,16 @@ func (w *Watcher) isPolicy(name string) bool {
 	return err == nil
 }
 
-// Auth wraps the limiter of /v1/auth, whose callers pass the access check even if they are refused.
-func (w *Watcher) Auth(next door.Limiter) door.Limiter {
-	return authLimiter{next, w, w.Tally(listener, "/v1/auth")}
-}
-
-type authLimiter struct {
-	door.Limiter
-	watcher *Watcher
-	tally   *Tally
-}
-
-func (l authLimiter) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
-	d, err := l.Limiter.Check(ctx, req)
-	if !errors.Is(err, door.ErrUnauthenticated) { // noteError says all that there is to say
-		l.tally.Add(err)
+// AuthObserver returns a function that takes the result of each check of /v1/auth, whose callers pass the
+// access check even if they are refused.
+func (w *Watcher) AuthObserver() func(error) {
+	tally := w.Tally(listener, "/v1/auth")
+	return func(err error) {
+		if !errors.Is(err, door.ErrUnauthenticated) { // noteError says all that there is to say
+			tally.Add(err)
+		}
+		if err != nil {
+			w.noteError(fromGateway, err)
+		}
 	}
-	if err != nil {
-		l.watcher.noteError(fromGateway, err)
-	}
-	return d, err
 }

@@ -72,8 +72,7 @@ func allCalls(t *testing.T, o *Options, n *node.Node, ls *listeners) []string {
 	for _, m := range drosselv1.Reservations_ServiceDesc.Methods {
 		calls = append(calls, "/"+drosselv1.Reservations_ServiceDesc.ServiceName+"/"+m.MethodName)
 	}
-	cfg := o.webConfig(ls, n, nil)
-	for _, path := range web.Paths(ls.limiter(door.HTTP, n), cfg) {
+	for _, path := range web.Paths(o.webConfig(ls, n, nil)) {
 		path = strings.ReplaceAll(path, "{policy}", "api")
 		for _, method := range []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"} {
 			calls = append(calls, method+" "+path)

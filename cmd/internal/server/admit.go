@@ -2,161 +2,184 @@ package server
 
 import (
 	"context"
-	"slices"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/cmd/internal/callers"
-	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/cmd/internal/shed"
 	"github.com/drossel-dev/drossel/transport/access"
 	"github.com/drossel-dev/drossel/transport/door"
+	"github.com/drossel-dev/drossel/transport/tracing"
 )
 
-// limiter returns the node as the named API sees it: behind tracing, access control, metrics,
-// fair shares and load shedding, in that order. It returns nil if the API is disabled.
-func (ls *listeners) limiter(name string, n *node.Node) door.Limiter {
-	if c := ls.counts[name]; c != nil {
-		fair := ls.shares.limiter(ls.shedding(name).Limiter(n))
-		return wrappedLimiter{ls.traces.Limiter(name, access.Limiter(c.Of(fair), n)), wrapped{n}}
-	}
-	return nil
-}
-
-// reservations is like limiter, for reservations. rates enforces the rate limits of access tokens.
-func (ls *listeners) reservations(name string, r door.Reservations, rates door.Limiter) door.Reservations {
-	if c := ls.counts[name]; c != nil {
-		fair := &fairReservations{ls.shedding(name).Reservations(r), ls.shares.checks, &ls.shares.waiting}
-		return ls.traces.Reservations(name, access.Reservations(c.OfReservations(fair), rates))
-	}
-	return nil
-}
-
-// A wrappedLimiter is a node behind wrappers. Listeners find the node's policies through Unwrap.
-type wrappedLimiter struct {
+// A decider is what a listener needs of a node.
+type decider interface {
 	door.Limiter
-	wrapped
-}
-
-type wrappedReservations struct {
 	door.Reservations
-	wrapped
 }
 
-type wrapped struct{ node *node.Node }
-
-func (w wrapped) Unwrap() any { return w.node }
-
-// limiter wraps lim so that it rejects callers with too many checks in flight.
-func (s *shares) limiter(lim door.Limiter) door.Limiter {
-	return &fairLimiter{lim, s.checks, &s.waiting}
+// A listener is the node as one API sees it. Each call passes admit, the node and finish, whether it has come
+// by HTTP, gRPC or a stream.
+type listener struct {
+	node     decider
+	tracer   *tracing.Tracer // nil if tracing is off
+	counts   *door.Counts
+	shares   *shares
+	overload *shed.API   // nil if the API sheds no load
+	observe  func(error) // gets the result of each single check; may be nil
 }
 
-type fairLimiter struct {
-	lim     door.Limiter
-	pool    *callers.Pool
-	waiting *waitingShares
-}
-
-// Check implements door.Limiter.
-func (l *fairLimiter) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
-	if req.MaxWait > 0 && l.waiting.mayWait(req) {
-		if leave := l.waiting.enter(ctx, 1); leave != nil {
-			defer leave()
-			return l.lim.Check(ctx, req)
-		}
-		req.MaxWait = 0
+// listener returns the listener of the named API, or nil if that is disabled.
+func (ls *listeners) listener(name string, n decider) *listener {
+	if ls.counts[name] == nil {
+		return nil
 	}
-	c, err := acquire(ctx, l.pool, 1)
-	if err != nil {
-		return policy.Decision{}, err
+	l := &listener{node: n, tracer: ls.traces.Tracer(name), counts: ls.counts[name], shares: ls.shares}
+	if name != door.LLM { // its callers have no fallback
+		l.overload = ls.shedding(name)
 	}
-	defer release(c, l.pool, 1)
-	return l.lim.Check(ctx, req)
+	if name == door.Auth {
+		l.observe = ls.gateways.AuthObserver()
+	}
+	return l
+}
+
+// Unwrap lets the APIs find the node's policies.
+func (l *listener) Unwrap() any { return l.node }
+
+// A call is the state of one call between admit and finish. It does not hold the requests, because they would
+// escape to the heap along with the context.
+type call struct {
+	kind      door.Call
+	ctx       context.Context
+	span      tracing.Span
+	refusals  door.Refusals
+	permitted int // how many requests the access token permits. Only those are counted
+	start     time.Duration
+	share     share
+	load      shed.Entry
+}
+
+// admit returns the requests that the node is to decide. The order of its steps matters: a trace shows every
+// refusal, the metrics omit callers who have no right to ask, and a caller beyond their share is refused
+// before their load can get others shed. The caller defers release, and calls finish.
+func (l *listener) admit(ctx context.Context, kind door.Call, reqs []policy.Request) (c call, _ []policy.Request) {
+	c.kind = kind
+	c.ctx, c.span = l.tracer.Start(ctx, string(kind))
+	if reqs = access.Enforce(c.ctx, l.node, kind, reqs, &c.refusals); len(reqs) == 0 {
+		return c, nil
+	}
+	c.permitted, c.start = len(reqs), door.Uptime()
+	var err error
+	if c.share, reqs, err = l.shares.take(c.ctx, reqs); err != nil {
+		return c, c.refusals.Refuse(reqs, nil, policy.Result{Err: err})
+	}
+	c.load, reqs = l.overload.Enter(c.ctx, kind, reqs, &c.refusals)
+	return c, reqs
+}
+
+// release returns what admit has taken, also after a panic.
+func (l *listener) release(c *call) {
+	c.load.Leave(c.ctx)
+	l.shares.release(c.share)
+}
+
+// finish records the node's results for the admitted requests, and returns the results of all requests.
+func (l *listener) finish(c *call, admitted []policy.Request, decided []policy.Result) []policy.Result {
+	c.load.Record(admitted, decided)
+	if c.permitted > 0 {
+		l.counts.Record(c.ctx, c.kind, c.start, admitted, decided, c.permitted-len(admitted))
+	}
+	results := c.refusals.Merge(decided)
+	c.span.End(c.ctx, results)
+	return results
+}
+
+// Check implements door.Limiter. It is serveOne without the indirect calls.
+func (l *listener) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
+	c, admitted := l.admit(ctx, door.Check, []policy.Request{req})
+	defer l.release(&c)
+	var decided [1]policy.Result
+	if len(admitted) > 0 {
+		decided[0].Decision, decided[0].Err = l.node.Check(c.ctx, admitted[0])
+	}
+	result := &l.finish(&c, admitted, decided[:len(admitted)])[0]
+	if l.observe != nil {
+		l.observe(result.Err)
+	}
+	return result.Decision, result.Err
 }
 
 // CheckBatch implements door.Limiter.
-func (l *fairLimiter) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result {
-	return l.all(ctx, reqs, l.lim.CheckBatch)
+func (l *listener) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result {
+	return l.serveMany(ctx, door.Batch, reqs, l.node.CheckBatch)
 }
 
 // CheckTogether implements door.Limiter.
-func (l *fairLimiter) CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result {
-	return l.all(ctx, reqs, l.lim.CheckTogether)
+func (l *listener) CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result {
+	return l.serveMany(ctx, door.Together, reqs, l.node.CheckTogether)
 }
 
-func (l *fairLimiter) all(
-	ctx context.Context, reqs []policy.Request, check func(context.Context, []policy.Request) []policy.Result,
+func (l *listener) serveMany(
+	ctx context.Context, kind door.Call, reqs []policy.Request, decide func(context.Context, []policy.Request) []policy.Result,
 ) []policy.Result {
-	n := int64(len(reqs))
-	if slices.ContainsFunc(reqs, l.waiting.mayWait) {
-		if leave := l.waiting.enter(ctx, n); leave != nil {
-			defer leave()
-			return check(ctx, reqs)
-		}
-		reqs = withoutWaiting(reqs)
+	c, admitted := l.admit(ctx, kind, reqs)
+	defer l.release(&c)
+	var decided []policy.Result
+	if len(admitted) > 0 {
+		decided = decide(c.ctx, admitted)
 	}
-	c, err := acquire(ctx, l.pool, n)
-	if err != nil {
-		return slices.Repeat([]policy.Result{{Err: err}}, len(reqs))
-	}
-	defer release(c, l.pool, n)
-	return check(ctx, reqs)
+	return l.finish(&c, admitted, decided)
 }
 
-// withoutWaiting returns a copy of reqs in which no request waits.
-func withoutWaiting(reqs []policy.Request) []policy.Request {
-	reqs = slices.Clone(reqs)
-	for i := range reqs {
-		reqs[i].MaxWait = 0
+// serveOne serves a call of door.Reservations. An update has an empty request, and counts as one check.
+func (l *listener) serveOne(
+	ctx context.Context, kind door.Call, req policy.Request, do func(context.Context, policy.Request) (policy.Reservation, error),
+) (r policy.Reservation, err error) {
+	c, admitted := l.admit(ctx, kind, []policy.Request{req})
+	defer l.release(&c)
+	if len(admitted) > 0 {
+		r, err = do(c.ctx, admitted[0])
 	}
-	return reqs
-}
-
-// fairReservations rejects callers with too many checks in flight. Each call counts as one check.
-type fairReservations struct {
-	of      door.Reservations
-	pool    *callers.Pool
-	waiting *waitingShares
-}
-
-// withSlot runs call as one of the caller's concurrent checks, or fails if they have too many.
-func withSlot[T any](ctx context.Context, pool *callers.Pool, call func() (T, error)) (result T, err error) {
-	c, err := acquire(ctx, pool, 1)
-	if err != nil {
-		return result, err
-	}
-	defer release(c, pool, 1)
-	return call()
+	result := &l.finish(&c, admitted, []policy.Result{{Decision: r.Decision, Err: err}}[:len(admitted)])[0]
+	r.Decision = result.Decision
+	return r, result.Err
 }
 
 // Reserve implements door.Reservations.
-func (s *fairReservations) Reserve(ctx context.Context, r policy.ReserveRequest) (policy.Reservation, error) {
-	if r.MaxWait > 0 && s.waiting.mayWait(r.Request) {
-		if leave := s.waiting.enter(ctx, 1); leave != nil {
-			defer leave()
-			return s.of.Reserve(ctx, r)
-		}
-		r.MaxWait = 0
-	}
-	return withSlot(ctx, s.pool, func() (policy.Reservation, error) { return s.of.Reserve(ctx, r) })
+func (l *listener) Reserve(ctx context.Context, r policy.ReserveRequest) (policy.Reservation, error) {
+	return l.serveOne(ctx, door.Reserve, r.Request, func(ctx context.Context, req policy.Request) (policy.Reservation, error) {
+		r.Request = req
+		return l.node.Reserve(ctx, r)
+	})
 }
 
 // Begin implements door.Reservations.
-func (s *fairReservations) Begin(ctx context.Context, id string) (policy.Reservation, error) {
-	return withSlot(ctx, s.pool, func() (policy.Reservation, error) { return s.of.Begin(ctx, id) })
+func (l *listener) Begin(ctx context.Context, id string) (policy.Reservation, error) {
+	return l.serveOne(ctx, door.Begin, policy.Request{}, func(ctx context.Context, _ policy.Request) (policy.Reservation, error) {
+		return l.node.Begin(ctx, id)
+	})
 }
 
 // Extend implements door.Reservations.
-func (s *fairReservations) Extend(ctx context.Context, id string, to map[string]int64) (policy.Reservation, error) {
-	return withSlot(ctx, s.pool, func() (policy.Reservation, error) { return s.of.Extend(ctx, id, to) })
+func (l *listener) Extend(ctx context.Context, id string, to map[string]int64) (policy.Reservation, error) {
+	return l.serveOne(ctx, door.Extend, policy.Request{}, func(ctx context.Context, _ policy.Request) (policy.Reservation, error) {
+		return l.node.Extend(ctx, id, to)
+	})
 }
 
 // Settle implements door.Reservations.
-func (s *fairReservations) Settle(ctx context.Context, id string, used map[string]int64) (policy.Settlement, error) {
-	return withSlot(ctx, s.pool, func() (policy.Settlement, error) { return s.of.Settle(ctx, id, used) })
+func (l *listener) Settle(ctx context.Context, id string, used map[string]int64) (s policy.Settlement, err error) {
+	_, err = l.serveOne(ctx, door.Settle, policy.Request{}, func(ctx context.Context, _ policy.Request) (r policy.Reservation, err error) {
+		s, err = l.node.Settle(ctx, id, used)
+		return r, err
+	})
+	return s, err
 }
 
 // Cancel implements door.Reservations.
-func (s *fairReservations) Cancel(ctx context.Context, id string) error {
-	_, err := withSlot(ctx, s.pool, func() (struct{}, error) { return struct{}{}, s.of.Cancel(ctx, id) })
+func (l *listener) Cancel(ctx context.Context, id string) error {
+	_, err := l.serveOne(ctx, door.Cancel, policy.Request{}, func(ctx context.Context, _ policy.Request) (policy.Reservation, error) {
+		return policy.Reservation{}, l.node.Cancel(ctx, id)
+	})
 	return err
 }

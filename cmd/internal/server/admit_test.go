@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +19,16 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 	"github.com/drossel-dev/drossel/transport/web"
 )
+
+// A stubNode is a node of which a test needs one half.
+type stubNode struct {
+	door.Limiter
+	door.Reservations
+}
+
+func stubListener(s *shares, lim door.Limiter, r door.Reservations) *listener {
+	return &listener{node: stubNode{lim, r}, counts: new(door.Counts), shares: s}
+}
 
 // blockingLimiter signals asked for each single check, and blocks until decide is closed.
 type blockingLimiter struct{ asked, decide chan struct{} }
@@ -41,7 +52,7 @@ func (w blockingLimiter) CheckTogether(ctx context.Context, reqs []policy.Reques
 func TestBusyCaller(t *testing.T) {
 	w := blockingLimiter{make(chan struct{}), make(chan struct{})}
 	s := &shares{checks: callers.NewPool(4)}
-	lim := s.limiter(w)
+	lim := stubListener(s, w, nil)
 	from := func() context.Context {
 		return context.WithValue(t.Context(), tokenKey{}, tokenCaller{Caller: new(callers.Caller)})
 	}
@@ -109,10 +120,10 @@ func (s *stubReservations) Cancel(context.Context, string) error {
 	return s.err
 }
 
-// TestReservationsAreWrapped checks that reservations are subject to the same rules as checks:
+// TestReservationsAreAdmitted checks that reservations are subject to the same rules as checks:
 // whether the API is enabled, access tokens and metrics. The log must not contain reservation IDs,
 // since they allow settling.
-func TestReservationsAreWrapped(t *testing.T) {
+func TestReservationsAreAdmitted(t *testing.T) {
 	const id = "AbC-secret-0123456789"
 	var log bytes.Buffer
 	logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
@@ -129,10 +140,10 @@ func TestReservationsAreWrapped(t *testing.T) {
 	guard := access.New(access.Config{Now: time.Now, Book: func() *access.Book { return book }, Logger: logger})
 	ls := &listeners{counts: metrics.Doors{door.HTTP: new(door.Counts)}, shares: newShares(0, 0, logger)}
 	l := &stubReservations{made: policy.Reservation{Decision: policy.Decision{Allowed: true}, ID: id}}
-	if ls.reservations(door.GRPC, l, nil) != nil {
+	if ls.listener(door.GRPC, stubNode{nil, l}) != nil {
 		t.Error("a disabled API accepts reservations")
 	}
-	routes := web.Handler(nil, web.Config{Reservations: ls.reservations(door.HTTP, l, nil), Logger: logger})
+	routes := web.Handler(nil, web.Config{Reservations: ls.listener(door.HTTP, stubNode{nil, l}), Logger: logger})
 	handler := door.Handler(guard.Hook(access.Door{}), routes)
 	const byID = `{"id":"` + id + `"}`
 	bodies := map[string]string{"/v1/reserve": `{"policy":"api","key":"ann"}`, "/v1/settle": byID, "/v1/cancel": byID}
@@ -175,7 +186,7 @@ func TestBusyReserver(t *testing.T) {
 	busy := new(callers.Caller)
 	ctx := context.WithValue(t.Context(), tokenKey{}, tokenCaller{busy, false})
 	l := new(stubReservations)
-	r := &fairReservations{of: l, pool: pool}
+	r := stubListener(&shares{checks: pool}, nil, l)
 	if _, err := r.Reserve(ctx, policy.ReserveRequest{}); err != nil || pool.Taken() != 0 {
 		t.Errorf("%v, %d are still counted", err, pool.Taken())
 	}
@@ -189,5 +200,30 @@ func TestBusyReserver(t *testing.T) {
 		if !errors.Is(err, policy.ErrUnavailable) || l.calls != 0 {
 			t.Errorf("call %d: %v, %v", i+1, err, l.calls)
 		}
+	}
+}
+
+// A stackLimiter allows everything, and records the functions that have called it last.
+type stackLimiter struct {
+	door.Limiter
+	callers [8]uintptr
+}
+
+func (l *stackLimiter) Check(context.Context, policy.Request) (policy.Decision, error) {
+	runtime.Callers(2, l.callers[:])
+	return policy.Decision{Allowed: true}, nil
+}
+
+func TestListenerAllocatesNothing(t *testing.T) {
+	ls := &listeners{counts: metrics.Doors{door.Auth: new(door.Counts)}, shares: newShares(0, 0, slog.New(slog.DiscardHandler))}
+	l := ls.listener(door.Auth, stubNode{new(stackLimiter), new(stubReservations)})
+	ctx := context.WithValue(t.Context(), tokenKey{}, tokenCaller{Caller: new(callers.Caller)})
+	n := testing.AllocsPerRun(100, func() {
+		l.Check(ctx, policy.Request{Key: "ann"})
+		l.Reserve(ctx, policy.ReserveRequest{})
+		l.Settle(ctx, "r", nil)
+	})
+	if n != 0 {
+		t.Errorf("%v allocations", n)
 	}
 }

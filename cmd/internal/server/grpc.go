@@ -76,17 +76,15 @@ func denyRefusedEnvoy(ctx context.Context, req any, info *grpc.UnaryServerInfo, 
 func (o *Options) setUpGRPC(ls *listeners, n *node.Node) {
 	ls.grpc = o.newGRPCServer(ls, ls.traces.Hook(ls.shares.hook(ls.gateways.Hook(o.access.hook(ls.grpcAddr)))))
 	counted := ls.gateways.GRPC(ls.grpc)
-	if lim := ls.limiter(door.GRPC, n); lim != nil {
-		api.RegisterLending(counted, lim, access.Lender(n), o.node.Logger)
+	if l := ls.listener(door.GRPC, n); l != nil {
+		api.RegisterLending(counted, l, access.Lender(n), o.node.Logger)
 		api.RegisterPauser(counted, access.Pauser(n, n), o.node.Logger)
-	}
-	if r := ls.reservations(door.GRPC, n, n); r != nil {
-		api.RegisterReservations(counted, wrappedReservations{r, wrapped{n}}, o.node.Logger)
+		api.RegisterReservations(counted, l, o.node.Logger)
 	}
 	api.RegisterLimits(ls.grpc, n, o.node.Logger)
 	api.RegisterResetter(ls.grpc, access.Resetter(n, n), o.node.Logger)
-	if lim := ls.limiter(door.Envoy, n); lim != nil {
-		service := envoy.New(lim, envoy.Options{
+	if l := ls.listener(door.Envoy, n); l != nil {
+		service := envoy.New(l, envoy.Options{
 			Headers: ls.envoyStyles, Logger: o.node.Logger, FailOpen: o.auth.fail == "open",
 			HasLegacyData: n.HasLegacyData,
 		})

@@ -21,9 +21,9 @@ func (o *Options) newHTTPServer(
 	ls *listeners, n *node.Node, strictClient *strict.Client, hook door.Authenticate,
 ) *http.Server {
 	hook = ls.traces.Hook(ls.gateways.Hook(hook))
-	cfg := o.webConfig(ls, n, strictClient)
+	lim, cfg := o.webConfig(ls, n, strictClient)
 	cfg.Lean = &web.LeanConfig{Node: n.Name(), Authenticate: hook, Observe: ls.leanObserver()}
-	h := ls.gateways.HTTP(ls.shares.overload.Batches(web.Handler(ls.limiter(door.HTTP, n), cfg)))
+	h := ls.gateways.HTTP(ls.shares.overload.Batches(web.Handler(lim, cfg)))
 	s := web.Server(ls.abortAuthUntilStarted(door.Handler(hook, h)), o.node.Logger)
 	if o.access.tls.certs != nil {
 		configureHTTPS(s, o.node.Logger)
@@ -45,8 +45,8 @@ func (ls *listeners) leanObserver() func(error) {
 	}
 }
 
-// webConfig connects all HTTP routes other than checks to the node.
-func (o *Options) webConfig(ls *listeners, n *node.Node, strictClient *strict.Client) web.Config {
+// webConfig connects the HTTP routes to the node. lim is nil if the API for checks is disabled.
+func (o *Options) webConfig(ls *listeners, n *node.Node, strictClient *strict.Client) (lim web.Limiter, cfg web.Config) {
 	admin := &api.Admin{Node: n, Logger: o.node.Logger, HasOwnToken: len(o.access.adminToken) > 0}
 	admin.Proxies, _ = headers.ParseNetworks(o.auth.networks) // validate has checked them
 	if o.policies.refusesDurable {
@@ -72,13 +72,15 @@ func (o *Options) webConfig(ls *listeners, n *node.Node, strictClient *strict.Cl
 	}
 	cfg.Ready = ls.ready(n)
 	cfg.Routes = append(cfg.Routes, api.DifferencesRoute(func() Differences { return ls.envoyOld.report(n.Name()) }))
-	cfg.Reservations = ls.reservations(door.HTTP, n, n)
-	if lim := ls.limiter(door.Auth, n); lim != nil {
-		cfg.Auth = o.auth.config(wrappedLimiter{ls.gateways.Auth(lim), wrapped{n}}, ls.styles)
+	if l := ls.listener(door.HTTP, n); l != nil {
+		lim, cfg.Reservations = l, l
+	}
+	if l := ls.listener(door.Auth, n); l != nil {
+		cfg.Auth = o.auth.config(l, ls.styles)
 		cfg.Auth.MayHaveProxies = !o.flags.Changed("trusted-proxies")
 		o.jwt.configureGateways(cfg.Auth, n)
 	}
-	return cfg
+	return lim, cfg
 }
 
 // forwardAuthFlags configures /v1/auth, which gateways call before they forward a request.

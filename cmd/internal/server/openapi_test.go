@@ -18,7 +18,6 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/transport/access"
-	"github.com/drossel-dev/drossel/transport/door"
 	"github.com/drossel-dev/drossel/transport/web"
 )
 
@@ -47,9 +46,8 @@ func TestOpenAPI(t *testing.T) {
 	o, n, ls := startNode(t, "--policy", file, "--data-dir", t.TempDir(), "--partitions=7")
 	ls.markStarted()
 	c := newContract(t, ls.http.Handler)
-	cfg := o.webConfig(ls, n, nil)
 
-	checkRoutesAreDescribed(c, web.Paths(ls.limiter(door.HTTP, n), cfg))
+	checkRoutesAreDescribed(c, web.Paths(o.webConfig(ls, n, nil)))
 	callPolicies(c)
 	callChecks(c)
 	callReservations(c)

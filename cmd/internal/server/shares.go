@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -161,22 +162,41 @@ func callerOf(ctx context.Context) (c *callers.Caller, busy, err error) {
 	return callers.Of(remoteAddr(ctx)), errBusy, nil
 }
 
-// acquire reserves n concurrent checks for the caller of a call. On success, pass the returned
-// caller, which may be nil, to release.
-func acquire(ctx context.Context, pool *callers.Pool, n int64) (*callers.Caller, error) {
-	c, busy, err := callerOf(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if c != nil && !pool.Take(&c.Checks, n) {
-		return nil, busy
-	}
-	return c, nil
+// A share is what one call holds of its caller's shares: concurrent checks, or a place among waiting calls.
+type share struct {
+	caller *callers.Caller
+	checks int64
+	leave  func()
 }
 
-func release(c *callers.Caller, pool *callers.Pool, n int64) {
-	if c != nil {
-		pool.Release(&c.Checks, n)
+// take takes the share of a call, or fails if its caller has too many checks in flight. It returns reqs, or a
+// copy in which none waits if the caller has too many that do.
+func (s *shares) take(ctx context.Context, reqs []policy.Request) (share, []policy.Request, error) {
+	n := int64(len(reqs))
+	if slices.ContainsFunc(reqs, s.waiting.mayWait) {
+		if leave := s.waiting.enter(ctx, n); leave != nil {
+			return share{leave: leave}, reqs, nil
+		}
+		reqs = slices.Clone(reqs)
+		for i := range reqs {
+			reqs[i].MaxWait = 0
+		}
+	}
+	c, busy, err := callerOf(ctx)
+	if err != nil {
+		return share{}, reqs, err
+	}
+	if c != nil && !s.checks.Take(&c.Checks, n) {
+		return share{}, reqs, busy
+	}
+	return share{caller: c, checks: n}, reqs, nil
+}
+
+func (s *shares) release(held share) {
+	if held.leave != nil {
+		held.leave()
+	} else if held.caller != nil {
+		s.checks.Release(&held.caller.Checks, held.checks)
 	}
 }
 

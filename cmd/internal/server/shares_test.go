@@ -102,7 +102,7 @@ func TestWaitingShares(t *testing.T) {
 	ctx := context.WithValue(t.Context(), tokenKey{}, tokenCaller{Caller: new(callers.Caller)})
 	ctx = context.WithValue(ctx, remoteAddrKey{}, new(net.TCPAddr))
 	check := func(want time.Duration) {
-		got, err := s.limiter(lim).Check(ctx, policy.Request{MaxWait: time.Second})
+		got, err := stubListener(s, lim, nil).Check(ctx, policy.Request{MaxWait: time.Second})
 		if err != nil || got.Waited != want {
 			t.Errorf("waited %v, want %v: %v", got.Waited, want, err)
 		}

@@ -3,6 +3,7 @@ package shed
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/door"
@@ -19,8 +20,8 @@ type API struct {
 }
 
 // mayRefuse reports whether req can be left to the caller's fallback.
-func (a *API) mayRefuse(req *policy.Request) bool {
-	if req.Refund || req.Phase == policy.Completion || a.Gate.denied.has(req) {
+func (a *API) mayRefuse(req policy.Request) bool {
+	if req.Refund || req.Phase == policy.Completion || a.Gate.denied.has(&req) {
 		return false
 	}
 	set := a.Policies()
@@ -31,7 +32,7 @@ func (a *API) mayRefuse(req *policy.Request) bool {
 		return false
 	}
 	var room [8]*policy.Policy
-	for _, p := range appendPolicies(room[:0], set, req) {
+	for _, p := range appendPolicies(room[:0], set, &req) {
 		if p.CostAfter && req.Phase == policy.AnyPhase && req.IsTake() { // it reports usage
 			return false
 		}
@@ -76,115 +77,56 @@ func (a *API) mayWait(req policy.Request) bool {
 	return req.MaxWait > 0 && a.Policies().LongestWait(&req) > 0
 }
 
-func (a *API) lacksRoom(ctx context.Context) bool {
-	return a.Gate.isFull() && ctx.Value(batchKey{}) != batchAdmitted
+// An Entry is a call that a Gate counts as in flight. The zero Entry is one that it does not count.
+type Entry struct {
+	gate   *Gate
+	checks int
+	began  time.Duration
 }
 
-func (a *API) refuse(ctx context.Context) error {
+// Enter returns the requests of a call that the node has room for, and adds the others to refusals. A nil API
+// refuses nothing, and neither does any refuse the update of a reservation.
+func (a *API) Enter(ctx context.Context, call door.Call, reqs []policy.Request, refusals *door.Refusals) (Entry, []policy.Request) {
+	if a == nil || call.IsUpdate() || slices.ContainsFunc(reqs, a.mayWait) {
+		return Entry{}, reqs
+	}
+	if a.Gate.isFull() && ctx.Value(batchKey{}) != batchAdmitted {
+		switch mustPass := func(req policy.Request) bool { return !a.mayRefuse(req) }; {
+		case call == door.Batch && slices.ContainsFunc(reqs, a.mayRefuse):
+			reqs = refusals.Refuse(reqs, a.mayRefuse, a.refuse(ctx))
+		case call == door.Reserve && !a.Gate.denied.has(&reqs[0]), !slices.ContainsFunc(reqs, mustPass):
+			reqs = refusals.Refuse(reqs, nil, a.refuse(ctx))
+		}
+	}
+	if len(reqs) == 0 {
+		return Entry{}, nil
+	}
+	return Entry{a.Gate, len(reqs), a.Gate.enter(len(reqs))}, reqs
+}
+
+func (a *API) refuse(ctx context.Context) policy.Result {
 	a.Gate.countRefusal()
 	if ctx.Value(batchKey{}) == batchScreened { // released clients would send each check again, alone
-		return ErrBusyFinal
+		return policy.Result{Err: ErrBusyFinal}
 	}
-	return a.Busy(ctx)
+	return policy.Result{Err: a.Busy(ctx)}
 }
 
-func (a *API) record(req *policy.Request, d *policy.Decision, err error) {
-	if err == nil && !d.Degraded && (a.Gate.starved.Load() || a.Gate.limit.Load() > 0) {
-		a.Gate.denied.record(req, d.Allowed)
+// Record notes which of the requests were denied, while the Gate may need to know.
+func (e Entry) Record(reqs []policy.Request, results []policy.Result) {
+	if e.gate == nil || !e.gate.starved.Load() && e.gate.limit.Load() == 0 {
+		return
 	}
-}
-
-// Limiter returns next behind the Gate.
-func (a API) Limiter(next door.Limiter) door.Limiter { return &limiter{a, next} }
-
-type limiter struct {
-	API
-	next door.Limiter
-}
-
-// Check implements door.Limiter.
-func (l *limiter) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
-	if l.mayWait(req) {
-		return l.next.Check(ctx, req)
-	}
-	if l.lacksRoom(ctx) && l.mayRefuse(&req) {
-		return policy.Decision{}, l.refuse(ctx)
-	}
-	defer l.Gate.leave(ctx, 1, l.Gate.enter(1))
-	d, err := l.next.Check(ctx, req)
-	l.record(&req, &d, err)
-	return d, err
-}
-
-// CheckBatch implements door.Limiter.
-func (l *limiter) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result {
-	if slices.ContainsFunc(reqs, l.mayWait) {
-		return l.next.CheckBatch(ctx, reqs)
-	}
-	if !l.lacksRoom(ctx) {
-		return l.decide(ctx, reqs, l.next.CheckBatch)
-	}
-	var kept []policy.Request
-	var indexes []int
-	for i := range reqs {
-		if !l.mayRefuse(&reqs[i]) {
-			kept = append(kept, reqs[i])
-			indexes = append(indexes, i)
-		}
-	}
-	if len(kept) == len(reqs) {
-		return l.decide(ctx, reqs, l.next.CheckBatch)
-	}
-	results := slices.Repeat([]policy.Result{{Err: l.refuse(ctx)}}, len(reqs))
-	if len(kept) > 0 {
-		for i, r := range l.decide(ctx, kept, l.next.CheckBatch) {
-			results[indexes[i]] = r
-		}
-	}
-	return results
-}
-
-// CheckTogether implements door.Limiter.
-func (l *limiter) CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result {
-	if slices.ContainsFunc(reqs, l.mayWait) {
-		return l.next.CheckTogether(ctx, reqs)
-	}
-	if l.lacksRoom(ctx) && !slices.ContainsFunc(reqs, func(req policy.Request) bool { return !l.mayRefuse(&req) }) {
-		return slices.Repeat([]policy.Result{{Err: l.refuse(ctx)}}, len(reqs))
-	}
-	return l.decide(ctx, reqs, l.next.CheckTogether)
-}
-
-func (l *limiter) decide(
-	ctx context.Context, reqs []policy.Request, check func(context.Context, []policy.Request) []policy.Result,
-) []policy.Result {
-	defer l.Gate.leave(ctx, len(reqs), l.Gate.enter(len(reqs)))
-	results := check(ctx, reqs)
 	for i := range results {
-		l.record(&reqs[i], &results[i].Decision, results[i].Err)
+		if d := &results[i].Decision; results[i].Err == nil && !d.Degraded {
+			e.gate.denied.record(&reqs[i], d.Allowed)
+		}
 	}
-	return results
 }
 
-// Reservations returns next behind the Gate. Only new reservations are refused.
-func (a API) Reservations(next door.Reservations) door.Reservations { return &reservations{next, a} }
-
-type reservations struct {
-	door.Reservations
-	api API
-}
-
-// Reserve implements door.Reservations.
-func (s *reservations) Reserve(ctx context.Context, r policy.ReserveRequest) (policy.Reservation, error) {
-	a := &s.api
-	if a.mayWait(r.Request) {
-		return s.Reservations.Reserve(ctx, r)
+// Leave ends the call.
+func (e Entry) Leave(ctx context.Context) {
+	if e.gate != nil {
+		e.gate.leave(ctx, e.checks, e.began)
 	}
-	if a.Gate.isFull() && !a.Gate.denied.has(&r.Request) {
-		return policy.Reservation{}, a.refuse(ctx)
-	}
-	defer a.Gate.leave(ctx, 1, a.Gate.enter(1))
-	made, err := s.Reservations.Reserve(ctx, r)
-	a.record(&r.Request, &made.Decision, err)
-	return made, err
 }

@@ -10,26 +10,40 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// A quickNode denies the key "spent". Like a node, it does nothing for a caller that has left.
-type quickNode struct{ door.Reservations }
-
-func (quickNode) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
-	return policy.Decision{Allowed: req.Key != "spent"}, ctx.Err()
+// A gated is a node behind a Gate, as a listener has it.
+type gated struct {
+	API
+	decide func(context.Context, []policy.Request) []policy.Result
 }
 
-func (n quickNode) CheckBatch(ctx context.Context, reqs []policy.Request) (results []policy.Result) {
+func (g gated) call(ctx context.Context, call door.Call, reqs ...policy.Request) []policy.Result {
+	var refusals door.Refusals
+	entry, reqs := g.Enter(ctx, call, reqs, &refusals)
+	defer entry.Leave(ctx)
+	var results []policy.Result
+	if len(reqs) > 0 {
+		results = g.decide(ctx, reqs)
+	}
+	entry.Record(reqs, results)
+	return refusals.Merge(results)
+}
+
+func (g gated) Check(ctx context.Context, req policy.Request) (policy.Decision, error) {
+	r := g.call(ctx, door.Check, req)[0]
+	return r.Decision, r.Err
+}
+
+func (g gated) CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result {
+	return g.call(ctx, door.Batch, reqs...)
+}
+
+// quickly denies the key "spent". Like a node, it does nothing for a caller that has left.
+func quickly(ctx context.Context, reqs []policy.Request) (results []policy.Result) {
 	for _, req := range reqs {
-		d, err := n.Check(ctx, req)
-		results = append(results, policy.Result{Decision: d, Err: err})
+		results = append(results, policy.Result{Decision: policy.Decision{Allowed: req.Key != "spent"}, Err: ctx.Err()})
 	}
 	return results
 }
-
-func (n quickNode) CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result {
-	return n.CheckBatch(ctx, reqs)
-}
-
-func (quickNode) Cancel(context.Context, string) error { return nil }
 
 const policies = `version: 1
 policies:
@@ -48,7 +62,7 @@ func newFullAPI(t *testing.T, text string) API {
 	}
 	a := newAPI(set)
 	a.Gate.limit.Store(1)
-	a.Limiter(quickNode{}).CheckBatch(t.Context(), []policy.Request{{Policy: "api", Key: "spent"}})
+	gated{a, quickly}.CheckBatch(t.Context(), []policy.Request{{Policy: "api", Key: "spent"}})
 	a.Gate.enter(1)
 	return a
 }
@@ -75,10 +89,10 @@ func TestWhatIsRefused(t *testing.T) {
 	} {
 		a := newFullAPI(t, policies+c.extra)
 		a.IsGateway = c.isGateway
-		lim := a.Limiter(quickNode{})
+		lim := gated{a, quickly}
 		_, alone := lim.Check(t.Context(), c.req)
 		batch := lim.CheckBatch(t.Context(), []policy.Request{plain, c.req})
-		together := lim.CheckTogether(t.Context(), []policy.Request{plain, c.req})
+		together := lim.call(t.Context(), door.Together, plain, c.req)
 		for i, err := range []error{alone, batch[1].Err, together[0].Err, together[1].Err} {
 			if !errors.Is(err, c.want) {
 				t.Errorf("%s, result %d: %v, want %v", name, i, err, c.want)
@@ -88,11 +102,11 @@ func TestWhatIsRefused(t *testing.T) {
 }
 
 func TestOnlyNewReservationsAreRefused(t *testing.T) {
-	r := newFullAPI(t, policies).Reservations(quickNode{})
-	if _, err := r.Reserve(t.Context(), policy.ReserveRequest{}); !errors.Is(err, errBusy) {
+	g := gated{newFullAPI(t, policies), quickly}
+	if err := g.call(t.Context(), door.Reserve, policy.Request{})[0].Err; !errors.Is(err, errBusy) {
 		t.Errorf("Reserve: %v", err)
 	}
-	if err := r.Cancel(t.Context(), "r"); err != nil {
+	if err := g.call(t.Context(), door.Cancel, policy.Request{})[0].Err; err != nil {
 		t.Errorf("Cancel: %v", err)
 	}
 }
@@ -102,14 +116,7 @@ func TestCallerLeavesWhileWaitingForCPU(t *testing.T) {
 	a := newAPI(nil)
 	a.Gate.yield = cancel
 	a.Gate.starved.Store(true)
-	if _, err := a.Limiter(quickNode{}).Check(ctx, policy.Request{}); !errors.Is(err, context.Canceled) {
+	if _, err := (gated{a, quickly}).Check(ctx, policy.Request{}); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v, want the check to be dropped", err)
-	}
-}
-
-func TestCheckAllocatesNothing(t *testing.T) {
-	lim := newAPI(nil).Limiter(quickNode{})
-	if n := testing.AllocsPerRun(100, func() { lim.Check(t.Context(), policy.Request{Key: "ann"}) }); n != 0 {
-		t.Errorf("%v allocations", n)
 	}
 }

@@ -26,7 +26,7 @@ func TestHTTPBatches(t *testing.T) {
 		if c.fillsLater {
 			a.Gate.inFlight.Store(0)
 		}
-		routes := web.Handler(a.Limiter(quickNode{}), web.Config{})
+		routes := web.Handler(gated{a, quickly}, web.Config{})
 		r := httptest.NewRequest("POST", "/v1/check_batch", strings.NewReader(`{"checks": [`+c.checks+`]}`))
 		r.Header.Set("Prefer", "independent")
 		w := httptest.NewRecorder()

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
-	"github.com/drossel-dev/drossel/transport/door"
 )
 
 var errBusy = errors.New("busy")
@@ -26,7 +25,6 @@ func newAPI(set *policy.Set) API {
 
 // A slowNode decides checks in order, also those whose callers have left.
 type slowNode struct {
-	door.Limiter
 	perCheck time.Duration
 
 	mu     sync.Mutex
@@ -49,7 +47,7 @@ func (n *slowNode) CheckBatch(_ context.Context, reqs []policy.Request) []policy
 // A rig is a running Gate before a node that decides 2,000 checks a second.
 type rig struct {
 	*Gate
-	lim    door.Limiter
+	lim    gated
 	calls  sync.WaitGroup
 	inTime atomic.Int64
 }
@@ -57,7 +55,7 @@ type rig struct {
 func newRig(t *testing.T, lag time.Duration) *rig {
 	a := newAPI(nil)
 	a.Gate.yield = func() { time.Sleep(lag) }
-	r := &rig{Gate: a.Gate, lim: a.Limiter(&slowNode{perCheck: time.Second / 2000})}
+	r := &rig{Gate: a.Gate, lim: gated{a, (&slowNode{perCheck: time.Second / 2000}).CheckBatch}}
 	r.calls.Go(func() { r.Run(t.Context()) })
 	t.Cleanup(r.calls.Wait)
 	return r

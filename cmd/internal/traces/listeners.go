@@ -50,23 +50,11 @@ func (t *Traces) NewCounts() *door.Counts {
 	return c
 }
 
-// Limiter wraps the limiter of the named listener to record a span for each call.
-func (t *Traces) Limiter(name string, next door.Limiter) door.Limiter {
+// Tracer returns the tracer of the named listener, or nil if tracing is off.
+func (t *Traces) Tracer(name string) *tracing.Tracer {
 	if t == nil {
-		return next
+		return nil
 	}
-	return t.tracer(name).Limiter(next)
-}
-
-// Reservations wraps the reservations of the named listener to record a span for each call.
-func (t *Traces) Reservations(name string, next door.Reservations) door.Reservations {
-	if t == nil {
-		return next
-	}
-	return t.tracer(name).Reservations(next)
-}
-
-func (t *Traces) tracer(name string) *tracing.Tracer {
 	return tracing.New(t.provider, tracing.Options{Door: name, ErrorType: errorType})
 }
 

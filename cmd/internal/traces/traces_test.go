@@ -32,7 +32,7 @@ func TestOffWrapsNothing(t *testing.T) {
 	log, out := setVariables(t, "")
 	off := Start("n1", log)
 	defer off.Close()
-	if off.Hook(nil) != nil || off.Limiter(door.HTTP, nil) != nil || off.Reservations(door.HTTP, nil) != nil || out.Len() > 0 {
+	if off.Hook(nil) != nil || off.Tracer(door.HTTP) != nil || out.Len() > 0 {
 		t.Errorf("something is wrapped or logged: %s", out)
 	}
 }
@@ -44,7 +44,7 @@ func TestInvalidSettingsAreLoggedWithoutSecrets(t *testing.T) {
 	log, out := setVariables(t, "~HEADERS=hunter2 BSP_MAX_QUEUE_SIZE=-1 TRACES_SAMPLER=sometimes RESOURCE_ATTRIBUTES=zone "+
 		"~ENDPOINT=http://ann:hunter2@"+collector.Listener.Addr().String())
 	on := Start("n1", log)
-	on.Limiter(door.HTTP, denying{}).Check(t.Context(), policy.Request{})
+	on.Tracer(door.HTTP).Limiter(denying{}).Check(t.Context(), policy.Request{})
 	on.provider.Shutdown(t.Context())
 	for _, want := range []string{"parse headers", "OTEL_BSP_MAX_QUEUE_SIZE", "unsupported sampler", "partial resource"} {
 		if !strings.Contains(out.String(), want) {
@@ -70,7 +70,7 @@ func TestQueryPasswordAndCompressionAreSent(t *testing.T) {
 	log, out := setVariables(t, "~COMPRESSION=GZIP ~HEADERS=team=a ~CERTIFICATE="+ca+
 		" ~ENDPOINT=https://ann:p%40ss@"+collector.Listener.Addr().String()+"/base?key=hunter2")
 	on := Start("n1", log)
-	on.Limiter(door.HTTP, denying{}).Check(t.Context(), policy.Request{})
+	on.Tracer(door.HTTP).Limiter(denying{}).Check(t.Context(), policy.Request{})
 	on.provider.Shutdown(t.Context())
 	if want := "/base/v1/traces?key=hunter2 ann p@ss gzip a"; got.Load() != want || strings.Contains(out.String(), "hunter2") {
 		t.Errorf("got %q, want %q; the log:\n%s", got.Load(), want, out)
@@ -97,7 +97,7 @@ func TestCollectorUnreachable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		collector := &silent{back: make(chan struct{})}
 		on := &Traces{log: log, provider: sdk.NewTracerProvider(batcher(&loggingExporter{SpanExporter: collector, log: log}, log))}
-		lim, began := on.Limiter(door.HTTP, denying{}), time.Now()
+		lim, began := on.Tracer(door.HTTP).Limiter(denying{}), time.Now()
 		for range 540 {
 			lim.Check(t.Context(), policy.Request{})
 			time.Sleep(time.Second)
