@@ -1,16 +1,12 @@
 package web
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/http"
-	"net/netip"
 	"slices"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -20,109 +16,9 @@ import (
 	"github.com/drossel-dev/drossel/transport/internal/attributekey"
 	"github.com/drossel-dev/drossel/transport/internal/backend"
 	"github.com/drossel-dev/drossel/transport/internal/headertext"
-	"github.com/drossel-dev/drossel/transport/internal/route"
 	"github.com/drossel-dev/drossel/transport/internal/sleep"
 	"github.com/drossel-dev/drossel/transport/internal/undecided"
 )
-
-// AuthConfig configures the endpoint that gateways call before each request, as with nginx's
-// auth_request or Caddy's forward_auth. The zero value works if the handler has a limiter.
-//
-// If a pacer or a queue delays a request, the response is sent when the request may proceed. A
-// gateway that would time out and forward the request anyway must call with ?wait=0. The request is
-// then denied, with the delay in Retry-After.
-//
-// With ?identity=1, an admission has the headers X-Drossel-User, X-Drossel-Tenant and X-Drossel-Tier.
-// They are empty unless the limiter is a node, and has verified the request's API key, or
-// VerifyJWT has accepted its token. It also repeats the request's X-Forwarded-Host, for the
-// gateway to pass on.
-//
-// A gateway that appends its client's path calls /v1/auth/matching/PATH or /v1/auth/named/POLICY/PATH.
-// These take method, host and route from the call itself, ignore the query, never wait, and return the
-// owner of the API key.
-type AuthConfig struct {
-	// Limiter decides the requests. Default: the handler's limiter.
-	Limiter Limiter
-	// Attributes maps attribute names to the headers that they are read from. Entries extend or
-	// replace those of Forwarded, and an empty header name disables the attribute. A header that is
-	// absent, empty or repeated yields no attribute.
-	//
-	// An entry other than ip may list several headers, separated by commas. The first that the request
-	// has counts.
-	//
-	// If the policies have api_keys and no entry names their attribute, it is read from X-API-Key or else
-	// Authorization. Unless keys are required, an unknown value there is ignored if it does not start with drk_.
-	Attributes map[string]string
-	// TrustedProxies is the number of your own proxies that each request passes, including the
-	// gateway. Each appends its peer's address to X-Forwarded-For, so the client is that many
-	// entries from the right. With the default of 0, the header is not trusted and there is no ip
-	// attribute.
-	TrustedProxies int
-	// MayHaveProxies says that TrustedProxies is only a default. If the gateway's peer has a private address
-	// and forwards another one, limits by address then respond with 500.
-	MayHaveProxies bool
-	// TrustedNetworks contain the addresses of your own proxies, and replace TrustedProxies. The
-	// client is the rightmost address outside these networks (see headers.Proxies).
-	TrustedNetworks []netip.Prefix
-	// Headers selects the styles of the rate limit headers in responses, which gateways may pass
-	// on. It must pass headers.Validate. If nil, headers.Default is used.
-	Headers []headers.Style
-	// FailClosed responds with 503 if a request cannot be decided. By default such requests are allowed,
-	// unless the limiter is a node whose policies require an API key of them.
-	FailClosed bool
-	// FailOpen allows such requests even if they require an API key. FailClosed takes precedence. Without
-	// FailOpen, a gateway that sends "X-Drossel-Fail: open" gets 500 for requests that require credentials.
-	FailOpen bool
-	// VerifyJWT, if set, identifies clients by the token in their Authorization header, after any scheme. token may
-	// be empty. It returns KeyMissing for anything but a JWT, KeyValid with the user, tenant and tier, or
-	// KeyUnchecked if it cannot tell, which gets 503 unless FailOpen is set. Other verdicts get 401.
-	// Requests that the policies excuse from API keys, by exempt or except, are never refused.
-	//
-	// A valid token stands in for a required API key. Attributes must not name the attributes that tokens
-	// supply, or clients without a token can choose them.
-	VerifyJWT func(ctx context.Context, token string) (*policy.APIKey, policy.KeyVerdict)
-	// RequireJWT responds with 401 to requests that have neither a JWT nor an API key that the policies
-	// verify, and fails closed as for a required API key. It needs VerifyJWT.
-	RequireJWT bool
-	// JWTCookies names the cookies that may also carry a token. An invalid one there is ignored.
-	JWTCookies []string
-	// IgnoreInvalidJWT treats a request with an invalid token in Authorization as one without a token.
-	IgnoreInvalidJWT bool
-	// ApplyRecord, if set, looks up the customer of a token that comes with an API key, as a node's
-	// Customers.Identify does. The limiter sees only the key, which would otherwise lift a suspension.
-	ApplyRecord func(ctx context.Context, owner *policy.APIKey) (*policy.APIKey, policy.Decision)
-	// OnRefusedJWT, if set, is called for each request that is denied because its token is invalid, missing or
-	// not verifiable. The limiter does not see those.
-	OnRefusedJWT func()
-
-	backend backend.Capabilities
-}
-
-// failsClosed reports whether req is denied if it cannot be decided.
-func (cfg *AuthConfig) failsClosed(req policy.Request) bool {
-	if cfg.FailClosed || cfg.FailOpen {
-		return cfg.FailClosed
-	}
-	return cfg.needsCredentials(req)
-}
-
-// needsCredentials reports whether req is admitted only with a valid API key or JWT.
-func (cfg *AuthConfig) needsCredentials(req policy.Request) bool {
-	req.Authenticated = false // a token's customer may be suspended, like that of an API key
-	return undecided.NeedsAPIKey(cfg.policies(), req) || (cfg.RequireJWT && !isExcused(cfg.policies(), req))
-}
-
-// Forwarded returns the default mapping from attributes to headers. The gateway must set each of
-// these headers itself, or its clients can forge them.
-//
-// The header for ip may be any that headers.Proxies understands, such as Forwarded or X-Real-IP.
-// Whichever headers are used, ip is selected by TrustedProxies, host is normalized with
-// headers.Host, and route is the URI's path normalized with headers.Path.
-func Forwarded() map[string]string {
-	return map[string]string{
-		"method": "X-Forwarded-Method", "host": "X-Forwarded-Host", "route": "X-Forwarded-Uri", "ip": "X-Forwarded-For",
-	}
-}
 
 // statusHeader carries the status intended for the client if the gateway only understands 403.
 const statusHeader = "X-RateLimit-Status"
@@ -360,110 +256,4 @@ func (a *authResponder) status(w http.ResponseWriter, status int) int {
 func waitForTurn(w http.ResponseWriter, r *http.Request, wait time.Duration) bool {
 	beginWait(w, wait)
 	return sleep.For(r.Context(), wait) == nil
-}
-
-// An attributeReader reads the attributes of a request from the headers that a gateway sends.
-type attributeReader struct {
-	headerNames    map[string]string
-	secrets        string // the attributes whose headers carry credentials, separated by commas
-	warning        headers.ProxyWarning
-	mayHaveProxies bool
-}
-
-func newAttributeReader(cfg *AuthConfig, log *slog.Logger) *attributeReader {
-	from := Forwarded()
-	var secrets []string
-	for name, header := range cfg.Attributes {
-		list := strings.Split(header, ",")
-		for i := range list {
-			list[i] = http.CanonicalHeaderKey(strings.TrimSpace(list[i]))
-		}
-		if name == "ip" && len(list) > 1 {
-			panic("web: AuthConfig.Attributes: clients can forge a second header for ip: name the one that your proxies write")
-		}
-		if slices.ContainsFunc(list, headers.CarriesCredentials) {
-			secrets = append(secrets, name)
-		}
-		from[name] = strings.Join(list, ",")
-		if header == "" {
-			delete(from, name)
-		}
-	}
-	proxies := headers.Proxies{Number: cfg.TrustedProxies, Networks: cfg.TrustedNetworks, Header: from["ip"]}
-	if len(proxies.Networks) > 0 && proxies.Number == 1 { // the daemon's default, which is not a mistake
-		proxies.Number = 0
-	}
-	mayHaveProxies := cfg.MayHaveProxies && len(proxies.Networks) == 0 && proxies.Header == Forwarded()["ip"]
-	return &attributeReader{headerNames: from, secrets: strings.Join(secrets, ","), mayHaveProxies: mayHaveProxies, warning: headers.ProxyWarning{
-		Proxies: proxies,
-		Logger:  log,
-		Advice: "set --trusted-networks or --trusted-proxies to include the proxy, " +
-			"and --auth-attribute ip=HEADER if the gateway does not send X-Forwarded-For",
-	}}
-}
-
-// read returns the attributes in h. If an untrusted proxy seems to hide the client, it warns or, with
-// mayHaveProxies, sets ip to policy.AddressInDoubt.
-func (a *attributeReader) read(h http.Header) map[string]string {
-	proxies := &a.warning.Proxies
-	attrs := attributes(h, a.headerNames, *proxies)
-	isConfigured := proxies.Number > 0 || len(proxies.Networks) > 0 || proxies.Header != "X-Forwarded-For"
-	if proxies.Header == "" || !isConfigured {
-		return attrs
-	}
-	ip, _ := headers.Address(attrs["ip"])
-	// Only the gateway's own header counts, because it passes the others on from its client.
-	hops := func(name string) []string {
-		if name != proxies.Header {
-			return nil
-		}
-		return h[name]
-	}
-	switch {
-	case !a.mayHaveProxies:
-		a.warning.Check(ip, func(name string) []string { return h[name] })
-	case headers.Proxies{}.InDoubt(ip, hops) && attrs["method"] != http.MethodOptions:
-		attrs["ip"] = policy.AddressInDoubt
-	}
-	return attrs
-}
-
-// markSecrets names the attributes that a node must not show. See policy.Request.IsCredential.
-func (a *attributeReader) markSecrets(attrs map[string]string) {
-	if a.secrets != "" {
-		attrs["secret_attributes"] = a.secrets
-	}
-}
-
-// attributes reads attributes from h. from maps each attribute to canonical header names,
-// separated by commas.
-func attributes(h http.Header, from map[string]string, proxies headers.Proxies) map[string]string {
-	attrs := make(map[string]string, len(from))
-	for name, list := range from {
-		values := firstHeader(h, list)
-		switch {
-		case name == "ip":
-			if ip, ok := proxies.Forwarded(values); ok {
-				attrs[name] = ip.String()
-			}
-		case len(values) != 1 || values[0] == "": // absent, empty or repeated
-		case name == "route":
-			route.Set(attrs, values[0], "")
-		case name == "host":
-			attrs[name] = headers.Host(values[0])
-		default:
-			attrs[name] = values[0]
-		}
-	}
-	return attrs
-}
-
-// firstHeader returns the values of the first header in list that is neither absent nor empty.
-func firstHeader(h http.Header, list string) []string {
-	for header := range strings.SplitSeq(list, ",") {
-		if values := h[header]; len(values) > 1 || len(values) == 1 && values[0] != "" {
-			return values
-		}
-	}
-	return nil
 }
