@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -63,176 +64,184 @@ const doubtAdvice = "the gateway's requests come through a proxy that is not tru
 	"doubt: set --trusted-networks to the networks of your proxies, such as 10.0.0.0/8, or to none if " +
 	"clients connect to the gateway directly"
 
-// misconfigured responds to a mistake in the gateway's configuration. The status is 500 even with deny=403.
-func misconfigured(w http.ResponseWriter, detail string) {
-	const status = http.StatusInternalServerError
-	headers.Denial{Status: status, Body: problemBody(status, detail)}.Write(w, status)
+// An authHandler serves all forms of /v1/auth, for any method. It does not read the body.
+type authHandler struct {
+	*server
+	cfg    AuthConfig
+	ready  func() error // Config.Ready
+	reader *attributeReader
+	queues door.Queues
+
+	// These count the requests that hit a mistake in the gateway's configuration.
+	unknownPolicies, openGateways, doubts atomic.Uint64
 }
 
-// An authHandler answers a gateway's call.
-type authHandler func(http.ResponseWriter, *http.Request, authCall)
-
-// ServeHTTP serves /v1/auth and /v1/auth/POLICY.
-func (h authHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) { h(w, r, parseAuthQuery(r)) }
-
-// auth serves all forms of /v1/auth, for any method. It does not read the body. ready is Config.Ready.
-func (s *server) auth(cfg AuthConfig, ready func() error) authHandler {
+func newAuthHandler(s *server, cfg AuthConfig, ready func() error) *authHandler {
 	if err := headers.Validate(cfg.Headers); err != nil {
 		panic(fmt.Errorf("web: AuthConfig.Headers: %w", err))
 	}
 	if cfg.RequireJWT && cfg.VerifyJWT == nil {
 		panic("web: AuthConfig.RequireJWT needs VerifyJWT")
 	}
-	reader := newAttributeReader(&cfg, s.log)
 	if cfg.Headers == nil {
 		cfg.Headers = headers.Default()
 	}
 	if cfg.Limiter == nil {
 		cfg.Limiter = s.limiter
 	}
-	queues := door.QueuesOf(cfg.Limiter)
 	cfg.backend = backend.Of(cfg.Limiter)
-	// These count the requests that hit a misconfiguration. Each is logged at powers of two, which is
-	// what n&(n-1) == 0 tests, so that it cannot flood the log.
-	var unknownPolicies, openGateways, doubts atomic.Uint64
-	return func(w http.ResponseWriter, r *http.Request, call authCall) {
-		if r.ContentLength != 0 {
-			w.Header().Set("Connection", "close") // or the server would wait for the body
-		}
-		responder := authResponder{deny403: call.deny403}
-		token, header := cfg.verifyBearer(r.Context(), r.Header)
-		req := policy.Request{Policy: call.policy, Attributes: reader.read(header), NoWait: call.noWait}
-		// The gateway has appended its client's path, so the call itself describes the request.
-		if call.path != "" {
-			reader.setFromRequest(req.Attributes, r, call.path)
-		} else if call.identity {
-			responder.host = r.Header.Get("X-Forwarded-Host")
-		}
-		cfg.readDefaultKey(r.Context(), header, req.Attributes)
-		if !cfg.FailOpen && saysFailOpen(r.Header) && cfg.needsCredentials(req) {
-			if n := openGateways.Add(1); n&(n-1) == 0 {
-				s.log.ErrorContext(r.Context(), "responding with 500: "+failsOpenAdvice, "requests", n)
-			}
-			misconfigured(w, failsOpenAdvice)
-			return
-		}
-		if denial := cfg.applyBearer(r.Context(), &token, &req, ready); denial != nil {
-			denial.Write(w, responder.status(w, denial.Status))
-			return
-		}
-		if queues.Known() { // the limiter is a node
-			req.Phase = policy.Admission
-			reader.markSecrets(req.Attributes)
-		}
-		if !call.noWait {
-			// The gateway sets no limit on the wait, so the queues that apply to the request decide
-			// it.
-			req.MaxWait = policy.AnyWait
-			req.MaxWait = queues.LongestWait(&req)
-		}
-		beginWait(w, req.MaxWait)
-		ctx := r.Context()
-		var keyOwner *policy.APIKey
-		// The owner of the API key is needed for the response, or to compare it with the token's.
-		if call.identity || token.besideKey {
-			ctx, keyOwner = policy.WithIdentity(ctx)
-		}
-		if call.identity {
-			responder.owner = keyOwner
-		}
-		var checker attributekey.Checker = cfg.Limiter
-		// Browsers send a CORS preflight without credentials, so its address stands in for missing
-		// keys.
-		if ip, ok := headers.Address(req.Attributes["ip"]); ok && req.Attributes["method"] == http.MethodOptions {
-			checker = attributekey.Preflight{Checker: checker, Address: headers.AddressKey(ip)}
-		}
-		d, err := checker.Check(ctx, req)
-		endWait(w, req.MaxWait)
-		token.nameOwner(responder.owner)
-		err = undecided.Err(&d, err)
-		if call.noWait && d.Wait() > 0 { // the limiter ignored NoWait
-			d.Allowed = false
-		}
-		if err == nil {
-			headers.Set(w.Header(), cfg.Headers, time.Now, d)
-		}
-		switch {
-		case errors.Is(err, policy.ErrUnknownPolicy):
-			// The gateway is misconfigured, so none of its requests are served. Log at powers of two.
-			if n := unknownPolicies.Add(1); n&(n-1) == 0 {
-				s.log.ErrorContext(r.Context(), "rejecting a gateway's requests for an unknown policy: "+
-					"correct the path /v1/auth/POLICY in its configuration, or add the policy",
-					"err", err, "requests", n)
-			}
-			responder.reject(w, err)
-		case errors.Is(err, policy.ErrMismatch) && req.Attributes["ip"] == policy.AddressInDoubt:
-			if n := doubts.Add(1); n&(n-1) == 0 {
-				s.log.ErrorContext(r.Context(), "responding with 500: "+doubtAdvice, "requests", n)
-			}
-			misconfigured(w, "the client's address is in doubt: see the log of the rate limiter")
-		case errors.Is(err, policy.ErrMissingKey) && token.failedOpen: // the token may have had the key
-			responder.allow(w)
-		case errors.Is(err, policy.ErrInvalid):
-			s.log.DebugContext(r.Context(), "rejected an invalid gateway request", "err", err)
-			responder.reject(w, err)
-		// The gateway's call has ended, which is no failure of the limiter.
-		case err != nil && r.Context().Err() != nil:
-			s.fail(w, r, err)
-		case isAccessError(err): // not 401 or 403, which would blame the client
-			w.Header().Set(refusedHeader, err.Error())
-			misconfigured(w, "the rate limiter does not accept the gateway's access token: see the node's log")
-		case err != nil && cfg.failsClosed(req):
-			s.log.ErrorContext(r.Context(), "could not decide a gateway request, failing closed; "+
-				"run drossel doctor if this persists", "err", err)
-			responder.deny(w, policy.Decision{DecidedBy: policy.Timeout})
-		case err != nil:
-			s.log.ErrorContext(r.Context(), "could not decide a gateway request, failing open; "+
-				"run drossel doctor if this persists", "err", err)
-			responder.allow(w)
-		case !d.Allowed:
-			responder.deny(w, d)
-		case token.besideKey && token.IsHiddenBy(keyOwner):
-			denial := cfg.refused(unauthorized(`Bearer realm="api"`, "The API key and the cookie belong to different users."))
-			denial.Write(w, responder.status(w, denial.Status))
-		case d.Wait() > 0 && !waitForTurn(w, r, d.Wait()):
-			s.fail(w, r, r.Context().Err())
-		default:
-			responder.allow(w)
-		}
+	return &authHandler{server: s, cfg: cfg, ready: ready, reader: newAttributeReader(&cfg, s.log), queues: door.QueuesOf(cfg.Limiter)}
+}
+
+func (h *authHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	q := h.describe(r)
+	v := h.decide(w, r, &q)
+	h.respond(w, r, &q, &v)
+}
+
+// An authQuestion is what a gateway asks: its call, and the request of its client.
+type authQuestion struct {
+	authCall
+	req   policy.Request
+	token bearer
+}
+
+// describe turns a gateway's call into a request for the limiter.
+func (h *authHandler) describe(r *http.Request) (q authQuestion) {
+	var hasPath bool
+	if q.authCall, hasPath = parseAuthPath(r.URL); !hasPath {
+		q.authCall = parseAuthQuery(r)
+	}
+	token, header := h.cfg.verifyBearer(r.Context(), r.Header)
+	q.token, q.req = token, policy.Request{Policy: q.policy, Attributes: h.reader.read(header), NoWait: q.noWait}
+	if hasPath { // the call itself describes the request
+		h.reader.setFromRequest(q.req.Attributes, r, q.path)
+	}
+	h.cfg.readDefaultKey(r.Context(), header, q.req.Attributes)
+	return q
+}
+
+// An authVerdict is the outcome of a gateway's call. The zero value admits the request.
+type authVerdict struct {
+	decision  policy.Decision // for the rate limit headers, if isDecided
+	isDecided bool
+	owner     *policy.APIKey // of the request's API key or token, if it was looked up
+
+	denial     headers.Denial // its Status is 0 for an admission
+	isMistake  bool           // the gateway is misconfigured, so the status is not hidden by deny=403
+	accessText string         // why the gateway itself was rejected
+	err        error          // the call has ended
+}
+
+// decide asks the limiter, unless the request's credentials settle the matter. w only gets more time.
+func (h *authHandler) decide(w http.ResponseWriter, r *http.Request, q *authQuestion) authVerdict {
+	ctx := r.Context()
+	if !h.cfg.FailOpen && saysFailOpen(r.Header) && h.cfg.needsCredentials(q.req) {
+		h.logRarely(ctx, &h.openGateways, "responding with 500: "+failsOpenAdvice)
+		return misconfigured(failsOpenAdvice)
+	}
+	if denial := h.cfg.applyBearer(ctx, &q.token, &q.req, h.ready); denial != nil {
+		return authVerdict{denial: *denial}
+	}
+	if h.queues.Known() { // the limiter is a node
+		q.req.Phase = policy.Admission
+		h.reader.markSecrets(q.req.Attributes)
+	}
+	if !q.noWait { // the gateway sets no limit on the wait, so the queues that apply to the request do
+		q.req.MaxWait = policy.AnyWait
+		q.req.MaxWait = h.queues.LongestWait(&q.req)
+	}
+	var owner *policy.APIKey
+	if q.identity || q.token.besideKey { // for the response, or to compare it with the token's
+		ctx, owner = policy.WithIdentity(ctx)
+	}
+	var checker attributekey.Checker = h.cfg.Limiter
+	// Browsers send a CORS preflight without credentials, so its address stands in for missing keys.
+	if ip, ok := headers.Address(q.req.Attributes["ip"]); ok && q.req.Attributes["method"] == http.MethodOptions {
+		checker = attributekey.Preflight{Checker: checker, Address: headers.AddressKey(ip)}
+	}
+	beginWait(w, q.req.MaxWait)
+	d, err := checker.Check(ctx, q.req)
+	endWait(w, q.req.MaxWait)
+
+	var v authVerdict
+	if err = undecided.Err(&d, err); err != nil {
+		v = h.failure(r.Context(), q, err)
+	} else {
+		v = h.outcome(q, d, owner)
+	}
+	q.token.nameOwner(owner)
+	v.owner = owner
+	return v
+}
+
+// outcome returns the verdict after the limiter has decided. owner is that of the request's API key.
+func (h *authHandler) outcome(q *authQuestion, d policy.Decision, owner *policy.APIKey) authVerdict {
+	if q.noWait && d.Wait() > 0 { // the limiter ignored NoWait
+		d.Allowed = false
+	}
+	v := authVerdict{decision: d, isDecided: true}
+	if !d.Allowed {
+		v.denial = headers.Deny(d)
+	} else if q.token.besideKey && q.token.IsHiddenBy(owner) {
+		v.denial = *h.cfg.refused(unauthorized(`Bearer realm="api"`, "The API key and the cookie belong to different users."))
+	}
+	return v
+}
+
+// failure returns the verdict after the limiter has failed with err.
+func (h *authHandler) failure(ctx context.Context, q *authQuestion, err error) authVerdict {
+	switch {
+	case errors.Is(err, policy.ErrUnknownPolicy):
+		h.logRarely(ctx, &h.unknownPolicies, "rejecting a gateway's requests for an unknown policy: "+
+			"correct the path /v1/auth/POLICY in its configuration, or add the policy", "err", err)
+		return rejected(err)
+	case errors.Is(err, policy.ErrMismatch) && q.req.Attributes["ip"] == policy.AddressInDoubt:
+		h.logRarely(ctx, &h.doubts, "responding with 500: "+doubtAdvice)
+		return misconfigured("the client's address is in doubt: see the log of the rate limiter")
+	case errors.Is(err, policy.ErrMissingKey) && q.token.failedOpen: // the token may have had the key
+		return authVerdict{}
+	case errors.Is(err, policy.ErrInvalid):
+		h.log.DebugContext(ctx, "rejected an invalid gateway request", "err", err)
+		return rejected(err)
+	case ctx.Err() != nil: // the gateway's call has ended, which is no failure of the limiter
+		return authVerdict{err: err}
+	case isAccessError(err): // not 401 or 403, which would blame the client
+		v := misconfigured("the rate limiter does not accept the gateway's access token: see the node's log")
+		v.accessText = err.Error()
+		return v
+	case h.cfg.failsClosed(q.req):
+		h.log.ErrorContext(ctx, "could not decide a gateway request, failing closed; "+
+			"run drossel doctor if this persists", "err", err)
+		return authVerdict{denial: headers.Deny(policy.Decision{DecidedBy: policy.Timeout})}
+	}
+	h.log.ErrorContext(ctx, "could not decide a gateway request, failing open; "+
+		"run drossel doctor if this persists", "err", err)
+	return authVerdict{}
+}
+
+// logRarely counts a request, and logs at powers of two, so that a gateway cannot flood the log.
+func (h *authHandler) logRarely(ctx context.Context, requests *atomic.Uint64, message string, args ...any) {
+	if n := requests.Add(1); n&(n-1) == 0 {
+		h.log.ErrorContext(ctx, message, append(args, "requests", n)...)
 	}
 }
 
-// An authResponder writes responses in the form that the gateway asked for.
-type authResponder struct {
-	deny403 bool
-	owner   *policy.APIKey // of the request's API key; nil unless the gateway asked for it
-	host    string         // sent with the owner
+func misconfigured(detail string) authVerdict {
+	const status = http.StatusInternalServerError
+	return authVerdict{denial: headers.Denial{Status: status, Body: problemBody(status, detail)}, isMistake: true}
 }
 
-func (a *authResponder) allow(w http.ResponseWriter) {
-	if a.owner != nil {
-		setIdentity(w.Header(), a.owner)
-		setHost(w.Header(), a.host)
-	}
-	w.Header()["Cache-Control"] = []string{"no-store"}
-	w.WriteHeader(http.StatusOK)
-}
-
-func (a *authResponder) deny(w http.ResponseWriter, d policy.Decision) {
-	denial := headers.Deny(d)
-	denial.Write(w, a.status(w, denial.Status))
-}
-
-// reject responds to an invalid request or an unknown policy. Like a denial, the response has a
-// problem body, by which gateways can recognize its origin. They pass the body on to the client, so
-// it must not quote anything sensitive, such as a key.
-func (a *authResponder) reject(w http.ResponseWriter, err error) {
+// rejected returns the verdict on an invalid request or an unknown policy. Like a denial, it has a problem
+// body, by which gateways can recognize its origin. They pass the body on to the client, so it must not
+// quote anything sensitive, such as a key.
+func rejected(err error) authVerdict {
 	status, _ := classify(err)
 	detail := err.Error()
 	if errors.Is(err, policy.ErrInvalid) && !errors.Is(err, policy.ErrMissingKey) {
 		detail = "The request has an invalid value for its rate limit key or attributes."
 	}
-	headers.Denial{Status: status, Body: problemBody(status, detail)}.Write(w, a.status(w, status))
+	return authVerdict{denial: headers.Denial{Status: status, Body: problemBody(status, detail)}}
 }
 
 func problemBody(status int, detail string) []byte {
@@ -241,19 +250,38 @@ func problemBody(status int, detail string) []byte {
 	return body
 }
 
-// status returns the status to send. With deny=403 that is 403, and the real status goes into
-// statusHeader.
-func (a *authResponder) status(w http.ResponseWriter, status int) int {
-	if !a.deny403 {
-		return status
+// respond writes a verdict in the form that the gateway has asked for. It holds a paced request until its turn.
+func (h *authHandler) respond(w http.ResponseWriter, r *http.Request, q *authQuestion, v *authVerdict) {
+	header := w.Header()
+	if r.ContentLength != 0 {
+		header.Set("Connection", "close") // or the server would wait for the body
 	}
-	w.Header().Set(statusHeader, strconv.Itoa(status))
-	return http.StatusForbidden
-}
-
-// waitForTurn extends the write deadline and sleeps for wait. It returns false if the caller
-// disconnects first.
-func waitForTurn(w http.ResponseWriter, r *http.Request, wait time.Duration) bool {
-	beginWait(w, wait)
-	return sleep.For(r.Context(), wait) == nil
+	if v.isDecided {
+		headers.Set(header, h.cfg.Headers, time.Now, v.decision)
+	}
+	if v.accessText != "" {
+		header.Set(refusedHeader, v.accessText)
+	}
+	if wait := v.decision.Wait(); wait > 0 && v.denial.Status == 0 {
+		beginWait(w, wait)
+		v.err = sleep.For(r.Context(), wait)
+	}
+	switch {
+	case v.err != nil:
+		h.fail(w, r, v.err)
+	case v.denial.Status != 0 && q.deny403 && !v.isMistake:
+		header.Set(statusHeader, strconv.Itoa(v.denial.Status))
+		v.denial.Write(w, http.StatusForbidden)
+	case v.denial.Status != 0:
+		v.denial.Write(w, v.denial.Status)
+	default:
+		if q.identity {
+			setIdentity(header, v.owner)
+		}
+		if q.identity && q.path == "" {
+			setHost(header, r.Header.Get("X-Forwarded-Host"))
+		}
+		header["Cache-Control"] = []string{"no-store"}
+		w.WriteHeader(http.StatusOK)
+	}
 }

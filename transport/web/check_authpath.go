@@ -55,18 +55,18 @@ func parseAuthPath(u *url.URL) (authCall, bool) {
 	// such as "|".
 	sent := cmp.Or(u.RawPath, u.EscapedPath())
 	call := authCall{noWait: true, identity: true}
-	if path, ok := strings.CutPrefix(sent, authMatchingPath); ok {
-		call.path = "/" + path
+	if strings.HasPrefix(sent, authMatchingPath) {
+		call.path = sent[len(authMatchingPath)-1:]
 		return call, true
 	}
 	rest, isNamed := strings.CutPrefix(sent, authNamedPath)
-	escaped, path, hasPath := strings.Cut(rest, "/")
+	escaped, _, hasPath := strings.Cut(rest, "/")
 	name, err := url.PathUnescape(escaped)
 	if !isNamed || !hasPath || err != nil || name == "" {
 		return authCall{}, false
 	}
 	call.policy = name
-	call.path = "/" + path
+	call.path = rest[len(escaped):]
 	return call, true
 }
 

@@ -11,7 +11,7 @@ import (
 type router struct {
 	mux      http.ServeMux
 	paths    []string
-	auth     authHandler    // nil without Config.Auth
+	auth     *authHandler   // nil without Config.Auth
 	prefixes []*pathHandler // of the paths that end in a slash
 	emptyIDs []string       // the prefixes of paths whose first wildcard is empty
 }
@@ -44,7 +44,7 @@ func newRouter(lim Limiter, cfg Config) *router {
 		}
 	}
 	if cfg.Auth != nil {
-		rt.auth = s.auth(*cfg.Auth, cfg.Ready)
+		rt.auth = newAuthHandler(s, *cfg.Auth, cfg.Ready)
 		handle("/v1/auth", rt.auth)
 		handle("/v1/auth/{policy}", rt.auth)
 		rt.paths = append(rt.paths, authMatchingPath, authNamedPath)
@@ -65,8 +65,8 @@ func (rt *router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			return
 		}
 	}
-	if call, ok := parseAuthPath(r.URL); ok && rt.auth != nil {
-		rt.auth(w, r, call) // bypass the mux, which would redirect a client's "/../" to another policy
+	if _, ok := parseAuthPath(r.URL); ok && rt.auth != nil {
+		rt.auth.ServeHTTP(w, r) // bypass the mux, which would redirect a client's "/../" to another policy
 		return
 	}
 	// The mux would redirect to the customer or key that the next segment names.

@@ -205,7 +205,7 @@ func TestBusyReserver(t *testing.T) {
 
 // A stackLimiter allows everything, and records the functions that have called it last.
 type stackLimiter struct {
-	door.Limiter
+	stubNode
 	callers [8]uintptr
 }
 
@@ -225,5 +225,19 @@ func TestListenerAllocatesNothing(t *testing.T) {
 	})
 	if n != 0 {
 		t.Errorf("%v allocations", n)
+	}
+}
+
+func TestGatewayIsTwoCallsFromTheNode(t *testing.T) {
+	ls := &listeners{counts: metrics.Doors{door.Auth: new(door.Counts)}, shares: newShares(0, 0, slog.New(slog.DiscardHandler))}
+	ls.gateways.Policies = func() *policy.Set { return nil }
+	n := new(stackLimiter)
+	handler := web.Handler(nil, web.Config{Auth: &web.AuthConfig{Limiter: ls.listener(door.Auth, n)}})
+	handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, "/v1/auth", nil))
+	frames := runtime.CallersFrames(n.callers[:])
+	for _, want := range []string{"(*listener).Check", "(*authHandler).decide", "(*authHandler).ServeHTTP"} {
+		if frame, _ := frames.Next(); !strings.HasSuffix(frame.Function, want) {
+			t.Errorf("got the caller %s, want %s", frame.Function, want)
+		}
 	}
 }
