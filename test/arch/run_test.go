@@ -129,7 +129,7 @@ func TestRunFullExtendsPlain(t *testing.T) {
 	}
 
 	// A test can learn the mode only from package machine.
-	asksForMode := regexp.MustCompile(`machine\.(Full|Few|Some|Seeds|Heavy)\b`)
+	asksForMode := regexp.MustCompile(`machine\.(Full|Few|Some|Seeds|Brief|Trim|Sweep|Heavy)\b`)
 	long := full.tested("mode=full")
 	for _, p := range list(t, "-find", "./...") {
 		name, _ := ours(p.ImportPath)

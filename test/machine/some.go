@@ -54,6 +54,27 @@ func SkipRace(t testing.TB) {
 	}
 }
 
+// Brief reports whether tests run only one case of each kind, as in a plain go test. They run their
+// other cases too if [Full], with the race detector, with coverage, or if -run selects them.
+func Brief() bool { return !Full() && !Race && testing.CoverMode() == "" && !selected() }
+
+// Trim returns the number of cases for a test: brief if [Brief], and n otherwise.
+func Trim(brief, n int) int {
+	if Brief() {
+		return brief
+	}
+	return n
+}
+
+// Sweep skips a test if [Brief]. Unlike a [Heavy] test, it runs with the race detector in
+// test/run --full.
+func Sweep(t testing.TB) {
+	t.Helper()
+	if Brief() {
+		t.Skip("a sweep: name it with -run, or use test/run --full")
+	}
+}
+
 // Heavy skips a long test, unless [Full] or -run selects it.
 func Heavy(t testing.TB) {
 	t.Helper()

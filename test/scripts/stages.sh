@@ -100,7 +100,7 @@ sequential="./test/model ./node/internal/ownership ./test/arch ./bucket/lease ./
 # concurrent matches code that starts goroutines, shares memory, or runs nodes.
 concurrent='^[[:space:]]*go [a-zA-Z]|\.Go\(|"(sync|sync/atomic|testing/synctest|.*/drossel/node)"'
 # asks_for_mode matches tests that depend on the mode.
-asks_for_mode='machine\.(Full|All|Few|Some|Seeds|Heavy|Exhaustive)\(|mutate\.Run\('
+asks_for_mode='machine\.(Full|All|Few|Some|Seeds|Brief|Trim|Sweep|Heavy|Exhaustive)\(|mutate\.Run\('
 
 # race_mode prints the mode of the tests with the race detector. Only --all runs long ones.
 race_mode() { if [ "$mode" = --all ]; then echo full; fi; }
