@@ -61,6 +61,7 @@ func (w *world) start(id string) *host {
 		h.recorded = old.recorded
 	}
 	w.hosts[id] = h
+	w.orderHosts()
 	h.m = New(Config{
 		Self: Member{id, w.boots << 16}, Partitions: w.cfg.partitions, Place: placer(w.cfg.partitions),
 		Alone: w.alone[id], Expect: w.cfg.expect, JoinTimeout: cmp.Or(w.cfg.join, 10*sec), Forget: w.cfg.forget,

@@ -42,8 +42,8 @@ func (w *world) firstOf(part int, without ...string) string {
 }
 
 func (w *world) deciders(part int) (all []*host) {
-	for _, id := range w.ids {
-		if h := w.hosts[id]; h.alive && !h.paused && h.decides(part) {
+	for _, h := range w.inOrder {
+		if h.alive && !h.paused && h.decides(part) {
 			all = append(all, h)
 		}
 	}

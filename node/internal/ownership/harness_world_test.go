@@ -16,23 +16,24 @@ const (
 // world is many machines, a network that is anything but reliable, and clocks that differ. True
 // time is in nanoseconds from 0. One seed is one run.
 type world struct {
-	cfg    worldConfig
-	rand   *rand.Rand
-	now    time.Duration
-	queue  events
-	count  int64 // events ever
-	hosts  map[string]*host
-	ids    []string // sorted
-	cut    map[[2]string]bool
-	healed map[[2]string]time.Duration // until when ways were cut
-	blind  map[string]bool             // whose gossip sees nobody
-	alone  map[string]bool             // who has no seeds
-	boots  uint64
-	oracle *oracle
-	steps  int
-	wrong  string // the first thing that must not be
-	trace  []string
-	sum    uint64 // of all that machines have said and done, if it is summing
+	cfg     worldConfig
+	rand    *rand.Rand
+	now     time.Duration
+	queue   events
+	count   int64 // events ever
+	hosts   map[string]*host
+	ids     []string // sorted
+	inOrder []*host  // the hosts of ids, which the oracle visits every millisecond
+	cut     map[[2]string]bool
+	healed  map[[2]string]time.Duration // until when ways were cut
+	blind   map[string]bool             // whose gossip sees nobody
+	alone   map[string]bool             // who has no seeds
+	boots   uint64
+	oracle  *oracle
+	steps   int
+	wrong   string // the first thing that must not be
+	trace   []string
+	sum     uint64 // of all that machines have said and done, if it is summing
 
 	checks   int
 	degraded int // of them, decided by the fallback
@@ -178,4 +179,13 @@ func (w *world) living() (ids []string) {
 func (w *world) forget(id string) {
 	delete(w.hosts, id)
 	w.ids = slices.DeleteFunc(w.ids, func(x string) bool { return x == id })
+	w.orderHosts()
+}
+
+// orderHosts must follow every change of w.hosts.
+func (w *world) orderHosts() {
+	w.inOrder = make([]*host, len(w.ids))
+	for i, id := range w.ids {
+		w.inOrder[i] = w.hosts[id]
+	}
 }

@@ -28,8 +28,7 @@ func (w *world) together(a, b *host) time.Duration {
 
 // watchHeals wants nobody to go on without a quorum who could hear one a moment ago.
 func (o *oracle) watchHeals() {
-	for _, id := range o.w.ids {
-		h := o.w.hosts[id]
+	for _, h := range o.w.inOrder {
 		if !h.alive || h.paused || !h.m.hasAuthority(h.time()) {
 			h.idle = o.w.now
 		}
@@ -37,8 +36,8 @@ func (o *oracle) watchHeals() {
 			h.ruled += ms
 		}
 	}
-	for _, id := range o.w.ids {
-		h := o.w.hosts[id]
+	for _, h := range o.w.inOrder {
+		id := h.id
 		if !h.alive || h.paused {
 			continue
 		}
@@ -74,8 +73,8 @@ func (w *world) isNew() bool {
 // sides returns by how many lineages a partition is held.
 func (w *world) sides(part int) int {
 	var lineages []lineage
-	for _, id := range w.ids {
-		if h := w.hosts[id]; h.alive && h.held[part] != nil && !slices.Contains(lineages, h.m.list.lineage) {
+	for _, h := range w.inOrder {
+		if h.alive && h.held[part] != nil && !slices.Contains(lineages, h.m.list.lineage) {
 			lineages = append(lineages, h.m.list.lineage)
 		}
 	}

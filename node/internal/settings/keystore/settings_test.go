@@ -2,12 +2,10 @@ package keystore
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -103,13 +101,13 @@ func (n *node) Call(_ context.Context, id string, m protocol.Method, body []byte
 func (n *node) Entries(after bucket.ID, most int) (all []table.Entry, err error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	compare := func(a, b bucket.ID) int { return cmp.Or(cmp.Compare(a.Hi, b.Hi), cmp.Compare(a.Lo, b.Lo)) }
-	for _, id := range slices.SortedFunc(maps.Keys(n.disk), compare) {
-		if compare(id, after) > 0 && len(all) < most {
-			all = append(all, n.disk[id])
+	for id, e := range n.disk {
+		if compareIDs(id, after) > 0 {
+			all = append(all, e)
 		}
 	}
-	return all, n.err
+	slices.SortFunc(all, func(a, b table.Entry) int { return compareIDs(a.ID, b.ID) })
+	return all[:min(most, len(all))], n.err
 }
 
 func (n *node) KeepEntries(overrides []table.Entry) error {
