@@ -1,4 +1,4 @@
-package history_test
+package node_test
 
 import (
 	"context"
@@ -19,6 +19,7 @@ import (
 	"github.com/drossel-dev/drossel/node/meter"
 	"github.com/drossel-dev/drossel/node/overview"
 	"github.com/drossel-dev/drossel/ring"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/peer/mem"
 	"github.com/drossel-dev/drossel/transport/peer/protocol"
 )
@@ -32,7 +33,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-type member struct {
+type meteredNode struct {
 	*node.Node
 	meter *meter.Meter
 	dir   string
@@ -46,8 +47,8 @@ func (m slowMembers) SetState(ctx context.Context, s ring.State) error {
 	return m.Static.SetState(ctx, s)
 }
 
-// start starts the member a or b, or a standalone node if network is nil.
-func start(t testing.TB, network *mem.Network, name, dir string, keep time.Duration) member {
+// startMetered starts the member a or b, or a standalone node if network is nil.
+func startMetered(t testing.TB, network *mem.Network, name, dir string, keep time.Duration) meteredNode {
 	log := slog.New(slog.DiscardHandler)
 	m, err := meter.Open(meter.Config{Dir: dir, History: keep, Logger: log})
 	must(t, err)
@@ -66,18 +67,18 @@ func start(t testing.TB, network *mem.Network, name, dir string, keep time.Durat
 	n, err := node.New(cfg)
 	must(t, err)
 	must(t, n.Start(t.Context()))
-	started := member{n, m, dir}
+	started := meteredNode{n, m, dir}
 	t.Cleanup(started.stop)
 	return started
 }
 
-func (m member) stop() {
+func (m meteredNode) stop() {
 	m.Close()
 	m.meter.Close(context.Background())
 }
 
 // spend meters tenths of the currency. A negative amount is a refund.
-func (m member) spend(subject, model string, tenths int64) {
+func (m meteredNode) spend(subject, model string, tenths int64) {
 	s := meter.Series{Policy: "chat", Subject: subject, Model: model, Unit: "price", Marks: meter.Marks{Money: true}}
 	if tenths < 0 {
 		s.Refunds = time.Now().Unix()
@@ -86,7 +87,7 @@ func (m member) spend(subject, model string, tenths int64) {
 }
 
 // expect checks this month's total, and that the report is complete unless missing names a gap.
-func (m member) expect(t *testing.T, price, missing string) overview.UsageHistory {
+func (m meteredNode) expect(t *testing.T, price, missing string) overview.UsageHistory {
 	t.Helper()
 	r, err := m.UsageHistory(t.Context(), overview.HistoryQuery{Policy: "chat", By: []string{"day", "model"}})
 	if err != nil || r.Total["price"] != price || r.Complete != (missing == "") || !strings.Contains(fmt.Sprint(r.Missing), missing) {
@@ -95,11 +96,11 @@ func (m member) expect(t *testing.T, price, missing string) overview.UsageHistor
 	return r
 }
 
-func TestTwoDaysWithDamageAndErasure(t *testing.T) {
+func TestHistoryOfTwoDaysWithDamageAndErasure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(24*time.Hour - time.Minute)
 		network := new(mem.Network)
-		a, b := start(t, network, "a", t.TempDir(), retention), start(t, network, "b", t.TempDir(), retention)
+		a, b := startMetered(t, network, "a", t.TempDir(), retention), startMetered(t, network, "b", t.TempDir(), retention)
 		a.spend("acme", "large", 45)
 		b.spend("acme", "large", 18)
 		time.Sleep(90 * time.Second)
@@ -130,10 +131,11 @@ func TestTwoDaysWithDamageAndErasure(t *testing.T) {
 	})
 }
 
-func TestLostDisk(t *testing.T) {
+func TestHistoryAfterLostDisk(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		network := new(mem.Network)
-		a, b := start(t, network, "a", t.TempDir(), retention), start(t, network, "b", t.TempDir(), retention)
+		a, b := startMetered(t, network, "a", t.TempDir(), retention), startMetered(t, network, "b", t.TempDir(), retention)
 		b.spend("acme", "", 10)
 		time.Sleep(61 * time.Minute)
 		b.spend("acme", "", 20)
@@ -146,19 +148,19 @@ func TestLostDisk(t *testing.T) {
 		if f.Missing["b"] == "" || !strings.Contains(fmt.Sprint(f.Stays), "including copies, at b") {
 			t.Errorf("got %+v", f)
 		}
-		start(t, network, "b", t.TempDir(), retention)
+		startMetered(t, network, "b", t.TempDir(), retention)
 		time.Sleep(time.Minute)
 		a.expect(t, "1", "b only a copy from")
 	})
 }
 
-func TestLostCopies(t *testing.T) {
+func TestHistoryAfterLostCopies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := new(mem.Network)
-		a, b := start(t, network, "a", t.TempDir(), retention), start(t, network, "b", t.TempDir(), retention)
+		a, b := startMetered(t, network, "a", t.TempDir(), retention), startMetered(t, network, "b", t.TempDir(), retention)
 		b.spend("acme", "", 10)
 		time.Sleep(20 * time.Second)
-		copies := func(m member) []string {
+		copies := func(m meteredNode) []string {
 			names, _ := filepath.Glob(filepath.Join(m.dir, "history", "*.copy"))
 			return names
 		}
@@ -169,13 +171,13 @@ func TestLostCopies(t *testing.T) {
 		for _, name := range copies(a) {
 			must(t, os.Remove(name))
 		}
-		a, b = start(t, network, "a", a.dir, retention), start(t, network, "b", t.TempDir(), retention)
+		a, b = startMetered(t, network, "a", a.dir, retention), startMetered(t, network, "b", t.TempDir(), retention)
 		time.Sleep(time.Minute)
 		b.expect(t, "", "b no reachable node has its history")
 
 		// A node that returns with an empty disk gets its copies again, however briefly it was away.
 		b.stop()
-		b = start(t, network, "b", t.TempDir(), retention)
+		b = startMetered(t, network, "b", t.TempDir(), retention)
 		time.Sleep(15 * time.Second)
 		if got := copies(b); len(got) < 2 {
 			t.Errorf("b has the copies %q, want those of both processes of a", got)
@@ -183,12 +185,12 @@ func TestLostCopies(t *testing.T) {
 	})
 }
 
-func TestRestarts(t *testing.T) {
+func TestHistoryAcrossRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		run := func(keep time.Duration, price, missing string) {
 			t.Helper()
-			m := start(t, nil, "a", dir, keep)
+			m := startMetered(t, nil, "a", dir, keep)
 			m.expect(t, price, missing)
 			m.spend("acme", "", 10)
 			m.stop()
@@ -206,7 +208,7 @@ type downSink struct{}
 func (downSink) Write([]byte) (int, error) { return 0, errors.New("down") }
 
 // The journal of an interval survives a crash just before or after the interval is added.
-func TestCrashAfterSpooling(t *testing.T) {
+func TestHistoryAfterCrashAtSpooling(t *testing.T) {
 	for _, added := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			dir := t.TempDir()
@@ -215,7 +217,7 @@ func TestCrashAfterSpooling(t *testing.T) {
 			})
 			must(t, err)
 			synctest.Wait()
-			member{meter: m}.spend("acme", "", 10)
+			meteredNode{meter: m}.spend("acme", "", 10)
 			journals, _ := filepath.Glob(filepath.Join(dir, "*.journal"))
 			journal, err := os.ReadFile(journals[0])
 			must(t, err)
@@ -224,7 +226,7 @@ func TestCrashAfterSpooling(t *testing.T) {
 			if shards, _ := filepath.Glob(filepath.Join(dir, "history", "*.own")); !added {
 				must(t, os.Remove(shards[0]))
 			}
-			restarted := start(t, nil, "a", dir, retention)
+			restarted := startMetered(t, nil, "a", dir, retention)
 			time.Sleep(time.Second)
 			restarted.expect(t, "1", "")
 		})
@@ -255,7 +257,7 @@ func BenchmarkHistory(b *testing.B) {
 			if testing.Short() && size.customers*size.days > 100_000 {
 				b.Skip("the smallest size shows that the benchmark works")
 			}
-			m := start(b, nil, "a", b.TempDir(), retention)
+			m := startMetered(b, nil, "a", b.TempDir(), retention)
 			store, before := m.meter.Totals(), heap()
 			for age := range size.days {
 				must(b, store.Add("bench", 1, batch(size.customers, age)))
@@ -292,7 +294,7 @@ func BenchmarkHistory(b *testing.B) {
 func TestSubjectSeesNothingOfAnEarlierNamesake(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(24*time.Hour - 5*time.Minute)
-		a := start(t, nil, "a", t.TempDir(), retention)
+		a := startMetered(t, nil, "a", t.TempDir(), retention)
 		a.spend("17", "", 45) // a tenant
 		time.Sleep(2 * time.Minute)
 		set, err := policy.Parse("limits.yaml",
