@@ -198,6 +198,7 @@ func TestResetKeepsSlotsAndRequestIDs(t *testing.T) {
 
 // The clock does not advance between the reservations and the reset.
 func TestResetSeparatesReservationsOfOneInstant(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t) // most of it is simulated idle time
 	synctest.Test(t, func(t *testing.T) {
 		n := start(t, Config{Policies: set(t, resetPolicies)})

@@ -16,6 +16,7 @@ import (
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/meter/webhook"
 	"github.com/drossel-dev/drossel/node/store"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/receiver"
 )
 
@@ -131,6 +132,7 @@ func TestLowBalanceNotifiesOncePerTopUp(t *testing.T) {
 }
 
 func TestReplayOfPayments(t *testing.T) {
+	machine.Sweep(t)
 	const payments = 160
 	inShop(t, nil, func(t *testing.T, s *shop) {
 		for i := range 2 * payments {

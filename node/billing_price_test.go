@@ -4,10 +4,12 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // A million tokens are reserved at a price of 2. The budget and the bill must both show that.
 func TestBudgetAndBillKeepRequestedPrice(t *testing.T) {
+	machine.Sweep(t)
 	const budget = ", default: {out: 50}}\npolicies: {chat: {key: [user], limits: {price: 900/month}, usage: {units: [price]}}}"
 	for name, c := range map[string]struct{ prices, edited, model, answered string }{
 		"inner pattern": {`"m-*-mini": {out: 2}, "m-*": {out: 9}`, "", "m-4-mini", "m-4-mini-2026-01-15"},

@@ -6,11 +6,13 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestCachedKeysMatchTheirHashes checks hot and cold keys from several goroutines. The cached bucket ID of a key
 // must equal its hash.
 func TestCachedKeysMatchTheirHashes(t *testing.T) {
+	machine.Sweep(t)
 	n := start(t, Config{Policies: policies(t)})
 	h := planOf(t, n, "api")
 	handle, err := n.Handle("api")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/peer/mem"
 )
 
@@ -347,6 +348,7 @@ func TestNewestPoliciesDecide(t *testing.T) {
 // TestLoweringReturnsLeases checks that leases under a limit that is lowered return within one lease term, and
 // that new leases stay within the new limit.
 func TestLoweringReturnsLeases(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		nodes := lendingCluster(t, 3, nil)
 		req := policy.Request{Policy: "api", Key: keyOwnedBy(t, nodes[0], "hot")}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/peer/mem"
 )
 
@@ -108,6 +109,7 @@ func forEachEntryPoint(t *testing.T, test func(p *paidAPI, ask func(via int, req
 }
 
 func TestKnownCustomerTakesOneRoundTrip(t *testing.T) {
+	machine.Sweep(t)
 	forEachEntryPoint(t, func(p *paidAPI, ask func(int, policy.Request) policy.Decision) {
 		for i := range paidCustomers { // a booking first recalls the allowances of the checks in the setup
 			ask(i, paidRequest(i))
@@ -128,6 +130,7 @@ func TestKnownCustomerTakesOneRoundTrip(t *testing.T) {
 
 // Another node has seen the offense, so the asked node does not expect a denial.
 func TestUnexpectedDenialChargesNothing(t *testing.T) {
+	machine.Sweep(t)
 	forEachEntryPoint(t, func(p *paidAPI, ask func(int, policy.Request) policy.Decision) {
 		deniedBy := []string{"user", "guesses"}
 		for i := range paidCustomers {

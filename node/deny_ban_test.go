@@ -202,6 +202,7 @@ func TestBanLetsPastUsageThrough(t *testing.T) {
 }
 
 func TestShadowBan(t *testing.T) {
+	machine.Sweep(t)
 	explaining(t, banPolicies, func(t *testing.T, nodes []*Node) {
 		exceed(t, nodes, banOf("trial"))
 		time.Sleep(15*time.Minute - 1)

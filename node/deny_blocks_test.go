@@ -13,6 +13,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/settings/blocks"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/access"
 	"github.com/drossel-dev/drossel/transport/peer/mem"
 )
@@ -289,6 +290,7 @@ func TestBlockIsExplained(t *testing.T) {
 }
 
 func TestBlocksThatAreRefused(t *testing.T) {
+	machine.Sweep(t)
 	n := start(t, Config{Policies: policies(t)})
 	refused := func(err error, want string) {
 		t.Helper()

@@ -9,9 +9,11 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/base/arrears"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func TestDebtsAreChargedBeforeLeaving(t *testing.T) {
+	machine.Sweep(t)
 	nodes := realCluster(t, 2, soon)
 	spread(t, nodes)
 	req := policy.Request{Policy: "api", Key: "ann"}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/meter"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/receiver"
 	"github.com/drossel-dev/drossel/transport/peer/mem"
 )
@@ -33,6 +34,7 @@ func wantRequestsBilled(t *testing.T, sink *receiver.Sink, after time.Duration, 
 
 // Only requests that are not degraded are retried, because only they are promised to count once.
 func TestRequestIDsAreBilledAtEveryBound(t *testing.T) {
+	machine.Sweep(t)
 	for name, tt := range map[string]struct {
 		tier                 string // an unlimited tier needs no memory for request IDs
 		requests, maxWaiting int

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const endedKeysText = `api_keys: {required: true}
@@ -36,6 +37,7 @@ func refundWithKey(t *testing.T, n *Node, secret string) (policy.Decision, error
 }
 
 func TestFinishWithEndedKey(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		nodes := togetherCluster(t, 3, set(t, endedKeysText), time.Millisecond)
 		time.Sleep(5 * time.Second) // until the cluster has chosen its version
@@ -91,6 +93,7 @@ func TestFinishWithEndedKey(t *testing.T) {
 
 // TestEndedKeys checks how long the owner of a revoked key is remembered.
 func TestEndedKeys(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		n := start(t, Config{Policies: set(t, endedKeysText)})
 		old := issueKey(t, n, policy.APIKey{Tenant: "acme", ExpiresAt: time.Now().Add(time.Minute - 24*time.Hour)})

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/peer/mem"
 )
 
@@ -56,6 +57,7 @@ func latestReason(t *testing.T, n *Node, name string) Reason {
 }
 
 func TestDenialIsFoundByItsSender(t *testing.T) {
+	machine.Sweep(t)
 	withLogs(t, senderPolicies, func(t *testing.T, nodes []*Node, _ string) {
 		blockAt(t, nodes[0], "203.0.113.0/24", 0)
 		var senders []attributes
@@ -113,6 +115,7 @@ func TestDenialIsFoundByItsSender(t *testing.T) {
 }
 
 func TestSecretSenderIsFoundButNotShown(t *testing.T) {
+	machine.Sweep(t)
 	const secrets = "attributes: {ip: {hash: true}, user: {hash: true}}\n"
 	withLogs(t, secrets+senderPolicies, func(t *testing.T, nodes []*Node, dir string) {
 		blockAt(t, nodes[0], "203.0.113.0/24", 0)

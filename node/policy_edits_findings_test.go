@@ -11,6 +11,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // reload replaces the node's own policies.
@@ -42,7 +43,8 @@ func inShopWith(t *testing.T, text string, play func(*testing.T, *shop)) {
 }
 
 func TestEditsWarnOnlyIfAKeyIsAffected(t *testing.T) {
-	for seed := range 2 * len(planEdits) {
+	machine.Sweep(t)
+	for seed := range machine.Trim(1, 2) * len(planEdits) {
 		edit := planEdits[seed%len(planEdits)]
 		for _, hasCustomers := range []bool{false, true} {
 			t.Run(fmt.Sprint(edit.name, " ", seed, " ", hasCustomers), func(t *testing.T) {
@@ -71,6 +73,7 @@ func TestEditsWarnOnlyIfAKeyIsAffected(t *testing.T) {
 
 // Each edit is made twice in a shop with other business: without and with the key that it affects.
 func TestUnusedPartsCanBeEdited(t *testing.T) {
+	machine.Sweep(t)
 	const file = `version: 1
 customers: {}
 policies:

@@ -15,6 +15,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // A planFile is a generated policy file.
@@ -189,7 +190,7 @@ func lostHoldings(before, after map[string]string) string {
 }
 
 func TestEditsKeepStateOrAreReported(t *testing.T) {
-	for seed := range 4 * len(planEdits) {
+	for seed := range machine.Trim(1, 4) * len(planEdits) {
 		edit := planEdits[seed%len(planEdits)]
 		t.Run(fmt.Sprint(edit.name, " ", seed), func(t *testing.T) {
 			inShop(t, func(c *node.Config) { c.Ring.Partitions = 3 }, func(t *testing.T, s *shop) {
@@ -210,6 +211,7 @@ func TestEditsKeepStateOrAreReported(t *testing.T) {
 }
 
 func TestLossChecks(t *testing.T) {
+	machine.Sweep(t)
 	refused := []string{
 		"insert a rate", "insert above credits", "name a limit", "end the trial", "rename the policy", "rename the tier",
 		"change the key", "change customers",
@@ -241,6 +243,7 @@ func TestLossChecks(t *testing.T) {
 }
 
 func TestRevertPassesLossChecks(t *testing.T) {
+	machine.Sweep(t)
 	for _, edit := range planEdits {
 		if edit.harmless {
 			continue

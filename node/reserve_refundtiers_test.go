@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const refundTiersText = `api_keys: {required: true}
@@ -22,6 +23,7 @@ policies:
 
 // Each customer spends 10, is edited, spends 30, and gets the first request refunded.
 func TestRefundAcrossEdits(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		nodes := togetherCluster(t, 3, set(t, refundTiersText), time.Millisecond)
 		time.Sleep(5 * time.Second) // until the cluster has chosen its version

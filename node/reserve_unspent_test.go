@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/peer/mem"
 )
 
@@ -173,6 +174,7 @@ policies:
 
 // A prompt costs 0.264, or 0.029 with the usual cache hits.
 func TestCacheMissesDoNotMultiplyBudget(t *testing.T) {
+	machine.Sweep(t)
 	const prompt, cached, missPrice, hitPrice = 88_000, 87_120, 0.264, 0.028776
 	for _, fields := range []string{
 		"limits: {price: 5/month}",
@@ -301,6 +303,7 @@ policies: {spend: {key: [user], limits: {price: 1000/month}}}`
 
 // A call is expected to cost 0.03 or less, and may cost 0.60: twice the price of its prompt, and 36,000 tokens.
 func TestBudgetIsOverspentByAtMostOneCall(t *testing.T) {
+	machine.Sweep(t)
 	const prompt, most, dearest = 10_000, 36_000, 0.6
 	for _, fields := range []string{
 		"limits: {price: 5/month}",

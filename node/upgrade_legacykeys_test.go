@@ -136,6 +136,7 @@ func TestUsageOfLimitThatTheTierLacksIsMoved(t *testing.T) {
 }
 
 func TestOverrideOfSpellingIsKept(t *testing.T) {
+	machine.Sweep(t)
 	for name, test := range map[string]struct {
 		before, after func(spelledCluster)
 		limit         int64
@@ -223,6 +224,7 @@ func TestRestoredLimitGetsFormerUsage(t *testing.T) {
 
 // With a slow network, only a look at the former bucket can delay a check at the key's owner.
 func TestFormerBucketIsReadAtMostOnce(t *testing.T) {
+	machine.Sweep(t)
 	for _, legacy := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			network := &mem.Network{

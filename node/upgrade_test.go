@@ -104,6 +104,7 @@ func TestClusterVersionAlone(t *testing.T) {
 }
 
 func TestClusterVersionOfStaticMembers(t *testing.T) {
+	machine.Sweep(t)
 	for name, last := range map[string]struct {
 		frames uint8
 		cfg    Config
@@ -185,6 +186,7 @@ func TestFinalizeUpgrade(t *testing.T) {
 // TestFinalizedMeetsOlder lets a finalized node meet a mixed cluster. The higher version wins, and the open
 // connections to the older node end.
 func TestFinalizedMeetsOlder(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := trio{t: t}
 		old, n2 := c.start("n1", previousFrames, Config{Unfinalized: true}), c.start("n2", 0, Config{})
@@ -209,6 +211,7 @@ func TestFinalizedMeetsOlder(t *testing.T) {
 // TestFounderYields restarts a seed that has neither data nor seeds of its own in a rolling upgrade. It
 // founds a cluster, and must neither finalize nor refuse the members that were running before it.
 func TestFounderYields(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t) // most of it is simulated idle time
 	for name, c := range map[string]struct {
 		frames   uint8

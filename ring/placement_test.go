@@ -12,6 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/drossel-dev/drossel/ring"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // ids draws lists of names that a placement by concatenated names would confuse, and names nobody expects.
@@ -113,6 +114,7 @@ func TestOrderOfTheListDoesNotMatter(t *testing.T) {
 // A builder that went through any lists ends where a new one starts. Steps of one change are turned in place, steps of
 // many start afresh.
 func TestHistoryDoesNotMatter(t *testing.T) {
+	machine.Sweep(t)
 	rapid.Check(t, func(t *rapid.T) {
 		p, all := params().Draw(t, "params"), members(ids(8, 12).Draw(t, "ids"))
 		p.Partitions = min(p.Partitions, 271)

@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestWindowEdge: what is lent from a window dies with it. No window admits more than its limit, whatever was lent at its edge, and
 // the next one has nothing less.
 func TestWindowEdge(t *testing.T) {
+	machine.Sweep(t)
 	fixed := bucket.Limit{Algorithm: bucket.FixedWindow, Count: 2000, Per: time.Second, Burst: 2000}
 	quota := bucket.Limit{Algorithm: bucket.CalendarWindow, Count: 4000, Burst: 6000, Calendar: bucket.Minute, Zone: "Asia/Kolkata"}
 	for name, limits := range map[string][]bucket.Limit{

@@ -10,6 +10,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/limit"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func wantAllowed(t *testing.T, l *limit.Limiter, key string, answers ...bool) {
@@ -47,6 +48,7 @@ func TestNamedRateOnEveryBackend(t *testing.T) {
 }
 
 func TestNamedRateInCluster(t *testing.T) {
+	machine.Sweep(t)
 	cfg := limit.Config{Cluster: limit.Cluster{Gossip: "127.0.0.1:0", Deadline: time.Minute, Settle: time.Millisecond}}
 	first := open(t, cfg)
 	cfg.Cluster.Join = []string{first.Node().GossipAddr()}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/limit"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/pace"
 )
 
@@ -105,6 +106,7 @@ func (f *fleet) wantSent(t *testing.T, count int, window, maxGap time.Duration) 
 }
 
 func TestOutgoingOverloadWithTimeouts(t *testing.T) {
+	machine.Sweep(t)
 	hidden := func(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 		ctx, cancel := context.WithCancel(ctx)
 		time.AfterFunc(d, cancel)
@@ -169,6 +171,7 @@ func TestOutgoingChecksDoNotGrowWithTheBacklog(t *testing.T) {
 }
 
 func TestOutgoingWorkerUsesTheWholeRate(t *testing.T) {
+	machine.Sweep(t)
 	for _, c := range []struct {
 		rate                      string
 		count                     int

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/node/limit"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/pace"
 )
 
@@ -107,6 +108,7 @@ func TestDailyLimitsSendWhatFits(t *testing.T) {
 }
 
 func TestLargeCallsGetTheirTurn(t *testing.T) {
+	machine.Sweep(t)
 	for _, opt := range []pace.Options{{Rate: "50/4s", Burst: true}, {Rate: "100/s; 50/4s"}} {
 		for _, c := range []struct{ small, large int64 }{{1, 3}, {1, 20}, {1, 50}, {2, 30}, {10, 10}} {
 			t.Run(fmt.Sprint(opt.Rate, c), func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/node/limit"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/pace"
 )
 
@@ -26,6 +27,7 @@ func (l distantLimiter) Check(ctx context.Context, req limit.Request) (limit.Dec
 }
 
 func TestWorkersShareALongerWindow(t *testing.T) {
+	machine.Sweep(t)
 	const ms = time.Millisecond
 	for _, c := range []struct {
 		rate     string

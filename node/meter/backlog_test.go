@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/node/meter"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/receiver"
 )
 
@@ -82,6 +83,7 @@ func TestBurstWaitsForClaims(t *testing.T) {
 }
 
 func TestBacklogAtItsBounds(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		sink := new(receiver.Sink)
 		cfg := meter.Config{Dir: t.TempDir(), Sink: sink, MaxWaiting: 200}

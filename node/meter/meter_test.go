@@ -18,6 +18,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/drossel-dev/drossel/node/meter"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/receiver"
 )
 
@@ -95,6 +96,7 @@ func TestEventAndItsCorrection(t *testing.T) {
 
 // TestAddWhileFlushing adds at the very instants at which intervals end, with sums beyond 64 bits and with names that JSON would change.
 func TestAddWhileFlushing(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		sink := new(receiver.Sink)
 		m := open(t, meter.Config{Dir: t.TempDir(), Sink: sink})
@@ -372,7 +374,7 @@ func TestCrashLosesAtMostASecond(t *testing.T) {
 			amount  int
 		}
 		random := rand.New(rand.NewPCG(1, 2))
-		for kill := range 100 {
+		for kill := range machine.Trim(10, 100) {
 			sink, dir := new(receiver.Sink), t.TempDir()
 			m := open(t, meter.Config{Dir: dir, Sink: sink, Interval: 2 * time.Second})
 			var ledger []entry

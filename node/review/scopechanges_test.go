@@ -9,6 +9,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/review"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func TestChangedConditions(t *testing.T) {
@@ -91,6 +92,7 @@ func TestLossesOfOtherSpellings(t *testing.T) {
 
 // The matcher is the oracle: an edit after which some request is no longer billed must be reported.
 func TestLostRequestsAreReported(t *testing.T) {
+	machine.Sweep(t)
 	tests := [][]string{
 		{"route: /v1/a", `route: "/v1/*"`, `route: [/v1/a, /v2/a]`, `route: "/*/a"`, `route: "/v1/{id}"`,
 			"route: /v1/", "route: /V1/A", `route: "/*"`},

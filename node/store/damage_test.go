@@ -20,6 +20,7 @@ import (
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/internal/table"
 	"github.com/drossel-dev/drossel/node/store"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // opened opens a store, and returns what it said.
@@ -139,6 +140,7 @@ func TestFailedCompactionKeepsJournals(t *testing.T) {
 // TestTruncatedJournal simulates a power loss by truncating files at a random byte, 100 times each. Either the complete
 // records are still there, or the file is moved aside with a message. The store keeps working.
 func TestTruncatedJournal(t *testing.T) {
+	machine.Sweep(t)
 	r := rand.New(rand.NewPCG(1, 2))
 	whole := t.TempDir()
 	s, _ := opened(t, whole)

@@ -12,6 +12,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/internal/table"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func openAtVersion(t *testing.T, dir string, version uint32) *Store {
@@ -83,6 +84,7 @@ func TestEntriesMatchMap(t *testing.T) {
 
 // Ten times the keys write at most twelve times the bytes, also when they are imported again.
 func TestImportWritesGrowLinearly(t *testing.T) {
+	machine.Sweep(t)
 	written := func(batches int) (total [2]int64) {
 		s := openAtVersion(t, t.TempDir(), groupedEntriesVersion)
 		for round := range total {

@@ -16,6 +16,7 @@ import (
 )
 
 func TestOtherProgramsDoNotRefuse(t *testing.T) {
+	machine.Sweep(t)
 	for name, serve := range map[string]func(net.Conn){
 		"hangs up":           func(net.Conn) {},
 		"reads and hangs up": func(c net.Conn) { _, _ = c.Read(make([]byte, 4096)) },

@@ -178,6 +178,7 @@ func TestPaymentIDsSurviveMovesAndRestores(t *testing.T) {
 }
 
 func TestResetSaysThatItKeepsCredits(t *testing.T) {
+	machine.Sweep(t)
 	t.Parallel()
 	d := startSwift(t, "--deadline", "20s", "--data-dir", t.TempDir(), "--policy",
 		file(t, "p.yaml", "{version: 1, policies: {prepaid: {key: [tenant], limits: {requests: {credits: 10}}}}}"))

@@ -76,6 +76,7 @@ func TestBilledAsAdmitted(t *testing.T) {
 }
 
 func TestUsageAfterKill(t *testing.T) {
+	machine.Sweep(t)
 	t.Parallel()
 	client, dir := newWeb(t), t.TempDir()
 	args := []string{"--policy", file(t, "limits.yaml", usagePolicies), "--usage-dir", dir, "--usage-interval", "15m"}

@@ -36,6 +36,7 @@ func get(t *testing.T, method, url string, header ...string) int {
 // TestTokens: a cluster lets local callers in until there is a token; then each caller at a door off loopback needs his own, at every node, and that outlives
 // all nodes.
 func TestTokens(t *testing.T) {
+	machine.Sweep(t)
 	t.Parallel()
 	secret, dir := file(t, "secret", strings.Repeat("s", 32)), t.TempDir()
 	flags := func(name string) []string {

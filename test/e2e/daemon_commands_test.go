@@ -74,6 +74,7 @@ func TestDemo(t *testing.T) {
 
 // TestReplay plays the small log: how many nodes there are makes no difference, nor does the way in.
 func TestReplay(t *testing.T) {
+	machine.Sweep(t)
 	t.Parallel()
 	want := replayed{Requests: 53, Admitted: 43, Denied: 10, Skipped: 6, Keys: 8, DeniedKeys: 2}
 	var first string

@@ -5,11 +5,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const monthly = "{version: 1, api_keys: {}, policies: {api: {key: [user], limits: [{quota: 100/month}]}}}"
 
 func TestDefaultDataDir(t *testing.T) {
+	machine.Sweep(t)
 	t.Parallel()
 	here := command{swift: true, dir: t.TempDir()}
 	flags := func(policies string) []string {
@@ -68,6 +71,7 @@ func TestDefaultDataDir(t *testing.T) {
 }
 
 func TestJoinedNodeWithoutDataDir(t *testing.T) {
+	machine.Sweep(t)
 	t.Parallel()
 	const advice = "--data-dir none"
 	here, seed, quota := command{swift: true, dir: t.TempDir()}, startSwift(t), file(t, "limits.yaml", monthly)

@@ -6,9 +6,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func TestDoctorShowsPolicies(t *testing.T) {
+	machine.Sweep(t)
 	t.Parallel()
 	d := startSwift(t, "--data-dir", t.TempDir(), "--policy", file(t, "limits.yaml", `version: 1
 attributes: {ip: {ipv4: 32, ipv6: 64}}
@@ -31,6 +34,7 @@ policies:
 }
 
 func TestDoctorShowsFailures(t *testing.T) {
+	machine.Sweep(t)
 	t.Parallel()
 	var works atomic.Bool
 	sink := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {

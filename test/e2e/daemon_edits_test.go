@@ -4,11 +4,14 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestEditsOfWatchedFile changes the routes of two quotas. Every node warns of the one with usage, whichever
 // owns the key, and only notes the other.
 func TestEditsOfWatchedFile(t *testing.T) {
+	machine.Sweep(t)
 	t.Parallel()
 	text := `version: 1
 policies:

@@ -19,6 +19,7 @@ import (
 // TestApply applies policies at one node of three: all have them when the command returns; so has one that joins later, before it is
 // ready, and all of them after every one was down. Counts survive.
 func TestApply(t *testing.T) {
+	machine.Sweep(t)
 	t.Parallel()
 	first := file(t, "limits.yaml", burstOf(10))
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir(), t.TempDir()}

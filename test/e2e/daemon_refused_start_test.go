@@ -19,6 +19,7 @@ func serveOn(args ...string) []string {
 // TestServeRefuses starts daemons that must not start. All that is wrong is said at once, with its place, and nothing
 // is on stdout, from which others read addresses.
 func TestServeRefuses(t *testing.T) {
+	machine.Sweep(t)
 	t.Parallel()
 	limits := file(t, "limits.yaml", `version: 1
 policies:

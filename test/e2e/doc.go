@@ -22,8 +22,8 @@
 // Network namespaces stand in for separate machines; they require root, and the tests that need
 // them are skipped otherwise.
 //
-// A plain go test runs about ten smoke tests. The others call machine.Heavy. Tests are parallel
-// unless they measure, depend on timing, or change the environment.
+// A plain go test runs about ten smoke tests. The others call machine.Sweep or machine.Heavy. Tests
+// are parallel unless they measure, depend on timing, or change the environment.
 //
 // Tests wait for conditions. They print durations, and assert at most that a duration is within ten
 // times its expected value. The flags -hot and -long change the length of some tests. With -soak,

@@ -137,6 +137,7 @@ func TestGatewaysFailClosed(t *testing.T) {
 }
 
 func TestImportKeepsKeysRevoked(t *testing.T) {
+	machine.Sweep(t)
 	t.Parallel()
 	const revoked = 150
 	d := startSwift(t, "--policy", file(t, "limits.yaml", requiredKeys))

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // A turn is the usage of one call. Its prompt has four bytes for each token.
@@ -26,6 +28,7 @@ func (u turn) price() float64 {
 // TestOverspendOfStarter lets a cached conversation be followed by parallel calls that miss the cache. The provider
 // answers none of them until as many as fit are open.
 func TestOverspendOfStarter(t *testing.T) {
+	machine.Sweep(t)
 	t.Parallel()
 	guideCall := turn{prompt: 200_000, cacheWrite: 200_000, output: 32_000}
 	for name, c := range map[string]struct {

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/tidwall/gjson"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const pricedPolicies = `version: 1
@@ -25,6 +27,7 @@ policies:
 
 // TestPricesAreExplained follows exact and guessed prices into the bill, the report and drossel doctor.
 func TestPricesAreExplained(t *testing.T) {
+	machine.Sweep(t)
 	t.Parallel()
 	echo := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.Copy(w, r.Body) }))
 	t.Cleanup(echo.Close)

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // steady is a load of about 35 checks a second at each of three nodes: enough for allowances, and too few
@@ -78,6 +80,7 @@ func (s stay) run(r *runner) {
 }
 
 func TestLoweredRateAppliesToStandingAllowances(t *testing.T) {
+	machine.Sweep(t)
 	rate := func(text string) Limit { return Limit{Name: "a", Rate: text} }
 	config := with(userPolicy(rate("1000/min")), func(p *Policy) {
 		p.Tiers = map[string]Layer{"free": {Limits: []Limit{rate("60/min")}}}
@@ -95,6 +98,7 @@ func TestLoweredRateAppliesToStandingAllowances(t *testing.T) {
 }
 
 func TestStandingAllowancesKeepARateExact(t *testing.T) {
+	machine.Sweep(t)
 	for via := range 3 {
 		few := func(user string) load { return load{user, 6, 0} }
 		seq := on(onCluster, userPolicy(Limit{Name: "a", Rate: "100/min"}), crowd{},

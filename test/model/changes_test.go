@@ -3,6 +3,8 @@ package model
 import (
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // withFreeList gives the policy a tier "free" that has only the quota "a", and a tier "pro".
@@ -103,6 +105,7 @@ func TestOverrideKeepsItsLimitsWhenItsTierIsGone(t *testing.T) {
 
 // A node replays recent request IDs to a new owner, with the limits that they had.
 func TestReplayAppliesNoLimits(t *testing.T) {
+	machine.Sweep(t)
 	c := with(userPolicy(tokenRate("a", "10001/s")), func(p *Policy) {
 		p.Tiers = map[string]Layer{"free": {Limits: []Limit{{Name: "a", Rate: "5001/d"}}}}
 	})

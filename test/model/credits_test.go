@@ -10,6 +10,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // topUp adds credits to a user's key of the first policy.
@@ -70,7 +71,7 @@ func creditSequences(t target) *rapid.Generator[sequence] {
 
 func TestRandomCredits(t *testing.T) {
 	for target, count := range map[target]int{onNode: 8, onCluster: 2} {
-		for seed := range max(count, *explore) {
+		for seed := range max(machine.Trim(1, count), *explore) {
 			t.Run(fmt.Sprint(target, "/", seed), func(t *testing.T) { replay(t, creditSequences(target).Example(seed)) })
 		}
 	}

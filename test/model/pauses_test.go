@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // pauseKey pauses a user's key of a policy.
@@ -76,7 +77,7 @@ func pauseSequences(t target) *rapid.Generator[sequence] {
 
 func TestRandomPauses(t *testing.T) {
 	for target, count := range map[target]int{onSingle: 20, onNode: 3, onCluster: 1} {
-		for seed := range max(count, *explore) {
+		for seed := range max(machine.Trim(1, count), *explore) {
 			t.Run(fmt.Sprint(target, "/", seed), func(t *testing.T) { replay(t, pauseSequences(target).Example(seed)) })
 		}
 	}

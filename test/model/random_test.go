@@ -51,6 +51,7 @@ func TestRandomSequences(t *testing.T) {
 				t.Skip("the target does not support these features")
 			}
 			first, count := *seedFlag, machine.Seeds(run.count/10, run.count/2, run.count)
+			count = machine.Trim(count/6, count)
 			if *explore > 0 {
 				if count = *explore; first == 0 {
 					first = machine.Rand(t, 0).IntN(1 << 30)

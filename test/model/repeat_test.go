@@ -3,6 +3,8 @@ package model
 import (
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestRepeatAfterPolicyChange repeats a check of several keys after their limits have changed.
@@ -23,6 +25,7 @@ var everyStore = []target{onSingle, onCluster, onMemory, onRedis}
 
 // TestRepeatWhileLimitIsMissing settles with the ID of a repetition, after the limit is restored.
 func TestRepeatWhileLimitIsMissing(t *testing.T) {
+	machine.Sweep(t)
 	again := reserve{Label: 1, User: "ann", Tokens: 10, ID: "id", Begin: true}
 	slot := Limit{Name: "slots", InFlight: 1}
 	repeat := func(t *testing.T, target target, config Config, change step) {
@@ -135,6 +138,7 @@ func twoBilled(target target) Config {
 }
 
 func TestRepeatAfterWithHasChanged(t *testing.T) {
+	machine.Sweep(t)
 	reserved := reserve{Label: 1, User: "ann", Tokens: 5, ID: "id", Begin: true}
 	exhaust := check{Policy: 1, User: "bob", Tokens: 8}
 	for _, target := range everyStore {
@@ -164,6 +168,7 @@ func TestRepeatWithAnotherKeyInQueues(t *testing.T) {
 }
 
 func TestRefundAfterItsKeysOrCostsHaveChanged(t *testing.T) {
+	machine.Sweep(t)
 	first := check{Label: 1, User: "ann", Model: "large", Tokens: 2}
 	for _, target := range everyStore {
 		c := with(twoBilled(target), func(p *Policy) { p.Weights = map[string]int64{"large": 3} })

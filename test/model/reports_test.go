@@ -8,6 +8,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // report reads the usage of a key.
@@ -51,6 +52,7 @@ func TestReportsShowDebtAndChangeNothing(t *testing.T) {
 }
 
 func TestThresholdsAfterUpgradeAndReset(t *testing.T) {
+	machine.Sweep(t)
 	pro := check{User: "ann", Tier: "pro", Tokens: 100}
 	for _, target := range []target{onCluster, onMemory, onRedis} {
 		seq := on(target, withProTier(userPolicy(tokenQuota("a", 100)), "300/month"), pass{time.Minute},

@@ -4,11 +4,14 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestReservationSequences replays sequences with reservations in which the product once differed
 // from the model.
 func TestReservationSequences(t *testing.T) {
+	machine.Sweep(t)
 	for name, seq := range map[string]sequence{
 		"limits moved under a reservation": on(onSingle, userPolicy(tokenQuota("a", 100)),
 			reserveTen, addLimit{Limit: requestQuota("b", 500)}, settle{Of: 1, Tokens: 90}),
@@ -77,6 +80,7 @@ func TestReservationSequences(t *testing.T) {
 
 // TestWindowChangesUnderReservation settles after a check has applied another window.
 func TestWindowChangesUnderReservation(t *testing.T) {
+	machine.Sweep(t)
 	daily := Limit{Name: "a", Unit: Tokens, Quota: "1000/day"}
 	change, look := setLimit{Limit: tokenQuota("a", 100)}, look{User: "ann", Tokens: 1}
 	for name, c := range map[string]struct {
@@ -162,6 +166,7 @@ func TestExtensionReportsTheLongestDenial(t *testing.T) {
 
 // TestMaximum has budgets hold the most that a call can use, and return what its estimate does not need.
 func TestMaximum(t *testing.T) {
+	machine.Sweep(t)
 	call := func(label int) step {
 		return reserve{Label: label, Via: label, User: "ann", Tokens: 10, Maximum: 40, Begin: true, Life: 30 * time.Second}
 	}

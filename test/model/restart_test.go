@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // restartAll stops the nodes one after the other, and starts them again, the last one first.
@@ -24,6 +26,7 @@ func (restartAll) run(r *runner) {
 }
 
 func TestReservationsSurviveRestartOfAllNodes(t *testing.T) {
+	machine.Sweep(t)
 	unbegun := reserve{Label: 1, User: "ann", Tokens: 10, Life: 30 * time.Second}
 	for name, steps := range map[string][]step{
 		"settlement": {reserveTen, restartAll{}, settle{Of: 1, Tokens: 4}, restartAll{}, settle{Of: 1, Tokens: 4}},
@@ -40,6 +43,7 @@ func TestReservationsSurviveRestartOfAllNodes(t *testing.T) {
 }
 
 func TestRefundAtANodeThatMissedTheChange(t *testing.T) {
+	machine.Sweep(t)
 	for via := range 4 { // the last one has joined since
 		replay(t, on(onCluster, userPolicy(tokenQuota("a", 100)), check{Label: 1, User: "ann", Tokens: 8},
 			addLimit{Limit: tokenQuota("b", 50)}, tokens(13), join{}, refund{Of: 1, Via: via}))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // erase erases a user's key of the first policy.
@@ -58,6 +59,7 @@ func TestRetriedJobs(t *testing.T) {
 }
 
 func TestRetryAfterAChange(t *testing.T) {
+	machine.Sweep(t)
 	undo := refund{Of: 1, WithID: true}
 	for name, change := range map[string]step{
 		"join": join{}, "restart": restart{}, "restart of all": restartAll{}, "override": storeQuota("a", 70),
@@ -78,6 +80,7 @@ func TestBanDeniesARetryButNoRepetition(t *testing.T) {
 }
 
 func TestRetriesAndErasures(t *testing.T) {
+	machine.Sweep(t)
 	for seed := range uint64(max(2, *explore)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, 2))

@@ -12,10 +12,12 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/bucket/redis"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/web"
 )
 
 func TestBusyNodesKeepDeciding(t *testing.T) {
+	machine.Sweep(t)
 	for _, c := range []struct {
 		size, owners int
 		lag          time.Duration
@@ -36,6 +38,7 @@ func TestBusyNodesKeepDeciding(t *testing.T) {
 // TestBusyNodesAdmitLastCredits has customers spend exactly their balances while the load begins. A check that was
 // sent twice would be charged twice for a moment, and deny another.
 func TestBusyNodesAdmitLastCredits(t *testing.T) {
+	machine.Sweep(t)
 	const each = 30
 	for _, kind := range []string{"credits", "pair", "reservation"} {
 		for _, lag := range []time.Duration{300 * ms, time.Second} {
@@ -59,6 +62,7 @@ func TestBusyNodesAdmitLastCredits(t *testing.T) {
 
 // TestBusyNodesWithFullDisks: a quorum cannot record the long leases that it grants.
 func TestBusyNodesWithFullDisks(t *testing.T) {
+	machine.Sweep(t)
 	for full := 2; full <= 3; full++ {
 		synctest.Test(t, func(t *testing.T) {
 			var disks []*groupDisk
@@ -80,6 +84,7 @@ func TestBusyNodesWithFullDisks(t *testing.T) {
 }
 
 func TestBusyNodesKeepExplicitDeadlines(t *testing.T) {
+	machine.Sweep(t)
 	overHTTP := web.Server(nil, nil).BaseContext(nil)
 	for _, c := range []struct {
 		parent           context.Context
@@ -107,6 +112,7 @@ func TestBusyNodesKeepExplicitDeadlines(t *testing.T) {
 }
 
 func TestBusyNodesRecoverFromOutage(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newBusyFleet(t, 10, ms, nil) // heartbeats take a third of each CPU
 		var heals []func()
@@ -126,6 +132,7 @@ func TestBusyNodesRecoverFromOutage(t *testing.T) {
 }
 
 func TestBusyNodesGetHelp(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newBusyFleet(t, 3, ms/10, nil)
 		f.setLag(500 * ms)
@@ -146,6 +153,7 @@ func TestBusyNodesGetHelp(t *testing.T) {
 }
 
 func TestBusyNodeDoesNotSlowOthers(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newBusyFleet(t, 3, ms/10, nil)
 		slow := f.get("n1")
@@ -171,6 +179,7 @@ func TestBusyNodeDoesNotSlowOthers(t *testing.T) {
 
 // TestBusyNodesRememberLeases: two of three nodes restart. They wait for the third only if it may have a long lease.
 func TestBusyNodesRememberLeases(t *testing.T) {
+	machine.Sweep(t)
 	for _, lag := range []time.Duration{0, 1500 * ms} {
 		synctest.Test(t, func(t *testing.T) {
 			disks := map[string]*groupDisk{"n1": {}, "n2": {}, "n3": {}}
@@ -204,6 +213,7 @@ func TestBusyNodesRememberLeases(t *testing.T) {
 }
 
 func TestBusyNodesKeepSlots(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newBusyFleet(t, 3, ms/10, nil)
 		f.setLag(1500 * ms)

@@ -12,11 +12,13 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestChargesAreExact: however late answers come, and whatever the failure rules have told callers meanwhile, in the end a bucket lacks
 // exactly what callers were told they took. If tokens are lent, those of leases that a cut has ended may be lost as well.
 func TestChargesAreExact(t *testing.T) {
+	machine.Sweep(t)
 	const burst = 100_000
 	var groups []*fleetGroup
 	for _, rule := range []policy.Unreachable{policy.UnreachableLocal, policy.UnreachableDeny} {

@@ -13,6 +13,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/cell"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const countedKeys = 30
@@ -68,6 +69,7 @@ func countDuring(f *fleet, happens func()) (lowest, highest int64) {
 // TestCountersUnderFaults checks that planned membership changes lose no hit. A crashed owner loses the hits of
 // a tenth of a second, and a hit in flight may count twice.
 func TestCountersUnderFaults(t *testing.T) {
+	machine.Sweep(t)
 	for what, c := range map[string]struct {
 		happens     func(*fleet)
 		least, most int64

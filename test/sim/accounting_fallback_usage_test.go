@@ -9,6 +9,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const waitingPolicies = `policies: {
@@ -41,6 +42,7 @@ func cutOffFleet(t *testing.T) (f *fleet, heal func()) {
 
 // What a fallback has admitted counts in the window in which it was admitted, not in that of its delivery.
 func TestFallbackUsageStaysInItsWindow(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		f, heal := cutOffFleet(t)
 		var reqs []policy.Request
@@ -70,6 +72,7 @@ func TestFallbackUsageStaysInItsWindow(t *testing.T) {
 
 // A refund that follows its check at the same node finds the charge, however soon the owner is back.
 func TestRefundFindsFallbackUsage(t *testing.T) {
+	machine.Sweep(t)
 	t.Run("one key", func(t *testing.T) { testRefundAfterFallback(t, "quota") })
 	t.Run("several keys", func(t *testing.T) { testRefundAfterFallback(t, "") })
 }

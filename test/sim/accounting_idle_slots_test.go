@@ -8,11 +8,13 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestIdleSlots checks that idle slots are not replicated, and that they survive a handoff and a
 // failover, both before and after an upgrade is finalized.
 func TestIdleSlots(t *testing.T) {
+	machine.Sweep(t)
 	for _, unfinalized := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			k := &calledKey{unreachable: policy.UnreachableDeny, limit: 1}

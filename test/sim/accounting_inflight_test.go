@@ -253,6 +253,7 @@ func TestInFlight(t *testing.T) {
 // TestSlotsAreFreedAfterCrash checks that the slots of a crashed node are free two seconds later, and that those
 // of a crashed owner's key are available soon after the failover.
 func TestSlotsAreFreedAfterCrash(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		k := &calledKey{unreachable: policy.UnreachableDeny, key: "a", limit: 5}
 		s := newCallers(t, 1, 100*time.Millisecond, k)

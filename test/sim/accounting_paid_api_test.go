@@ -90,6 +90,7 @@ func (f *fleet) breakLink() {
 // TestChargedAsAdmitted compares usage and bills with what callers were told, in both directions. Every answer
 // arrives in the end unless a node crashes, so they must be equal.
 func TestChargedAsAdmitted(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	for _, fault := range partialFaults {
 		for seed := range fleetSeeds(t) {

@@ -91,6 +91,7 @@ func (f *fleet) rest() {
 
 // TestQueuesUnderFaults has callers wait and give up while nodes come, go, crash and are cut off.
 func TestQueuesUnderFaults(t *testing.T) {
+	machine.Sweep(t)
 	for seed := range uint64(machine.Seeds(1, 2, 4)) {
 		synctest.Test(t, func(t *testing.T) {
 			f, faults := queueFleet(t, seed, 4), seed%4 != 1
@@ -160,6 +161,7 @@ func TestWaitersSurviveOwnerLoss(t *testing.T) {
 // TestWaitersOutlastSlowTakeover checks that a queue keeps its pace if the next owner needs over a second. The
 // fallback would give the exhausted key a new burst.
 func TestWaitersOutlastSlowTakeover(t *testing.T) {
+	machine.Sweep(t)
 	const plain = "policies: {jobs: {key: [k], limits: {requests: 600/min}"
 	for name, failureTimeout := range map[string]time.Duration{"just quiet": 0, "FailureTimeout": 3 * time.Second} {
 		t.Run(name, func(t *testing.T) {
@@ -191,6 +193,7 @@ func TestWaitersOutlastSlowTakeover(t *testing.T) {
 // TestLargeWaiterIsServedDespiteLeases checks that a request for most of the burst is granted while other nodes
 // hold leases and use most of the rate.
 func TestLargeWaiterIsServedDespiteLeases(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := queueFleet(t, 1, 3)
 		var leased atomic.Int64
@@ -214,6 +217,7 @@ func TestLargeWaiterIsServedDespiteLeases(t *testing.T) {
 
 // TestProtectThroughCrash: a backend of 16 workers and 50 ms gets three times its load, and the node that has learned its limit crashes.
 func TestProtectThroughCrash(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		f, workers := queueFleet(t, 1, 5), make(chan struct{}, 16)

@@ -53,6 +53,7 @@ func TestWindowsMatchOneLog(t *testing.T) {
 
 // Parallel requests at different nodes get the answers of one node, although each window has another owner.
 func TestParallelWindowsAnswerAsOneNode(t *testing.T) {
+	machine.Sweep(t)
 	for _, c := range []struct {
 		rate               string
 		requests, admitted int

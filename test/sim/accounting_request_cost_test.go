@@ -40,6 +40,7 @@ type paidAPI struct {
 
 // TestBudgets fails if a request has become more expensive. Lower a budget with each optimization.
 func TestBudgets(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // otherwise the batching of frames depends on the cores
 	synctest.Test(t, func(t *testing.T) {

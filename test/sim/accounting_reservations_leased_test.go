@@ -229,6 +229,7 @@ func TestLeasedReservationOfLostNode(t *testing.T) {
 // one bucket with the true costs would, while partitions move and connections break. Tokens that return late
 // must not be refunded in full.
 func TestLeasedReservationsNeverOverAdmit(t *testing.T) {
+	machine.Sweep(t)
 	for seed := range fleetSeeds(t) {
 		synctest.Test(t, func(t *testing.T) {
 			limits := []bucket.Limit{

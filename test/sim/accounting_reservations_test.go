@@ -318,6 +318,7 @@ func reservedGroups(burst int64) (groups []*fleetGroup) {
 
 // TestReservationsAreExact: partitions move, nodes leave and join, messages are lost, and in the end each bucket lacks what was used, to the token.
 func TestReservationsAreExact(t *testing.T) {
+	machine.Sweep(t)
 	for seed := range fleetSeeds(t) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &reserver{fleet: newFleet(t, seed, reservedGroups(1e6), func(c *node.Config) { c.Deadline = 50 * time.Millisecond })}

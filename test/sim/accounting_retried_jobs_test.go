@@ -29,6 +29,7 @@ policies:
 // TestRetriedJobsAreChargedOnce runs jobs that fail at random, and are refunded and retried under their IDs for longer
 // than one call is remembered. Calls go to any node, and some are sent twice at once.
 func TestRetriedJobsAreChargedOnce(t *testing.T) {
+	machine.Sweep(t)
 	jobs := machine.Seeds(50, 50, 1000)
 	synctest.Test(t, func(t *testing.T) {
 		c, sink := newSettingsCluster(t), new(receiver.Sink)

@@ -5,11 +5,14 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestLargeWindowInACluster: nodes leave and come back while a key of a sliding window of 2,000/s is asked for evenly. No second has more than
 // the limit. Of what comes at nine tenths of it nearly all is admitted, and of three times as much nine tenths or more.
 func TestLargeWindowInACluster(t *testing.T) {
+	machine.Sweep(t)
 	for _, offered := range []int64{1800, 6000} {
 		synctest.Test(t, func(t *testing.T) {
 			const seconds, checks = 20, 100 // a second

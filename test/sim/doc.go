@@ -23,6 +23,9 @@
 //	settings_    overrides, API keys and customers under faults
 //	large_       hundreds of instances, non-voting members, and measurements at scale
 //
+// A plain go test runs the quickest tests, and a few longer ones of each topic. The others call
+// machine.Sweep or machine.Heavy.
+//
 // The package does not control the order in which goroutines run within one instant. A seed
 // therefore reproduces the faults and the load, but not always the interleaving, so run a new or
 // changed test with -count=100. Real sockets and processes are tested in test/e2e.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // taken is one admission of a history.
@@ -59,6 +60,7 @@ func TestOracleDetectsOverAdmission(t *testing.T) {
 // TestOracleCoversAllIntervals compares the oracle's lowest level with its definition: the maximum, over all
 // intervals, of the admitted cost minus burst and refill.
 func TestOracleCoversAllIntervals(t *testing.T) {
+	machine.Sweep(t)
 	seen := 0
 	for seed := range uint64(300) {
 		r := draw(seed, "history")

@@ -26,6 +26,7 @@ policies:
 `
 
 func TestGuestsApplyRevocationsWithinASecond(t *testing.T) {
+	machine.Sweep(t)
 	withGuests(t, guestPolicies, func(t *testing.T, r *largeRun, owners, guests []*instance) {
 		const keys = 40
 		set := func(i int, user string) {
@@ -76,6 +77,7 @@ func TestGuestsApplyRevocationsWithinASecond(t *testing.T) {
 
 // TestIdleKeyWatchIsCheap has no guests. A stamp for each of the 1,021 partitions would take 27 kB a second.
 func TestIdleKeyWatchIsCheap(t *testing.T) {
+	machine.Sweep(t)
 	testLargeFleet(t, 3, 0, func(r *largeRun) {
 		in, ctx := r.running()[0], r.t.Context()
 		if _, err := in.Apply(ctx, "limits", guestPolicies); err != nil {
@@ -98,6 +100,7 @@ func TestIdleKeyWatchIsCheap(t *testing.T) {
 }
 
 func TestGuestsConfirmOperatorsChanges(t *testing.T) {
+	machine.Sweep(t)
 	withGuests(t, "", func(t *testing.T, r *largeRun, _, guests []*instance) {
 		r.wantViewsOfAll()
 		if o, err := guests[0].Overview(t.Context(), ""); err != nil || o.Health.Alarm {
@@ -136,6 +139,7 @@ func TestGuestsConfirmOperatorsChanges(t *testing.T) {
 }
 
 func TestGuestsSettleEachOthersReservations(t *testing.T) {
+	machine.Sweep(t)
 	const revision = `{version: 1, units: [requests, tokens],
   policies: {llm: {key: [k], limits: [{name: t, unit: tokens, quota: 1000000/month}]}}}`
 	withGuests(t, revision, func(t *testing.T, _ *largeRun, owners, guests []*instance) {
@@ -186,6 +190,7 @@ func TestGuestsShareHasRoomForOneRequest(t *testing.T) {
 }
 
 func TestGuestsRecoverFromLossOfAllOwners(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		const heal = time.Minute
@@ -211,6 +216,7 @@ func TestGuestsRecoverFromLossOfAllOwners(t *testing.T) {
 }
 
 func TestGuestsCountTowardExpect(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := newLargeRun(t, 1, 0, func(c *node.Config) {
@@ -225,6 +231,7 @@ func TestGuestsCountTowardExpect(t *testing.T) {
 
 // TestGuestsJoinDespiteSlowHandshakes has the handshakes of instances that start together on a starved machine.
 func TestGuestsJoinDespiteSlowHandshakes(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := newLargeRun(t, 1, 0, fewSeats)
@@ -237,6 +244,7 @@ func TestGuestsJoinDespiteSlowHandshakes(t *testing.T) {
 
 // Slow handshakes keep a new guest from the quorum, while DNS lists it already. Only its census needs lookups.
 func TestWaitingGuestLooksUpOnlyForItsCensus(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		const seconds, censusesPerSecond = 4, 4
@@ -258,6 +266,7 @@ func TestWaitingGuestLooksUpOnlyForItsCensus(t *testing.T) {
 
 // TestGuestsBesideNodesWithDisks adds nodes that are members whatever the others choose.
 func TestGuestsBesideNodesWithDisks(t *testing.T) {
+	machine.Sweep(t)
 	withGuests(t, "", func(t *testing.T, r *largeRun, _, _ []*instance) {
 		r.adjust = func(c *node.Config) {
 			fewSeats(c)
@@ -330,6 +339,7 @@ func (r *largeRun) randomEvent(dice *rand.Rand) {
 // A rollout stops an old instance for each new one that is ready, so a wave of guests must not become ready at
 // once. Owners must not wait, because an aborted rollout kills unready instances without a handoff.
 func TestGuestsBecomeReadyInTurn(t *testing.T) {
+	machine.Sweep(t)
 	withGuests(t, "", func(t *testing.T, r *largeRun, _, _ []*instance) {
 		const size, interval = 20, 2 * time.Second
 		r.names = make([]string, len(r.all))

@@ -24,6 +24,7 @@ const shopQuota = 1000
 const warmed = 6
 
 func TestOperationsSeeUnreportedUsage(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s, ctx := newShop(t, nil), t.Context()
 		// Each returns what is left afterwards.
@@ -112,6 +113,7 @@ func TestLimitsWithoutAllowances(t *testing.T) {
 }
 
 func TestAllowancesSurviveLull(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t, nil)
 		holders := s.mustWarm("plan", "ann")
@@ -130,6 +132,7 @@ func TestAllowancesSurviveLull(t *testing.T) {
 
 // Bursts of traffic come after long gaps, in each of which the cluster recalls some allowances.
 func TestBurstsKeepAllowances(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t, nil)
 		const customers = 60
@@ -166,6 +169,7 @@ func TestBurstsKeepAllowances(t *testing.T) {
 }
 
 func TestIdleHoldersSendNothing(t *testing.T) {
+	machine.Sweep(t)
 	calls := func(isBusy bool) (frames int64) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newShop(t, func(c *node.Config) { c.Unfinalized = !isBusy })
@@ -183,6 +187,7 @@ func TestIdleHoldersSendNothing(t *testing.T) {
 }
 
 func TestOverageIsExactWithAllowances(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t, nil)
 		s.mustWarm("soft", "ann")
@@ -233,6 +238,7 @@ func TestQuotasAreExactWithAllowances(t *testing.T) {
 }
 
 func TestHolderOfAllowancesCrashes(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t, nil)
 		holders := s.mustWarm("plan", "ann")
@@ -259,6 +265,7 @@ func TestHolderOfAllowancesCrashes(t *testing.T) {
 }
 
 func TestWriteOffCountsFromLastReport(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t, func(c *node.Config) { c.Forget = time.Hour })
 		holders := s.mustWarm("plan", "ann")
@@ -270,6 +277,7 @@ func TestWriteOffCountsFromLastReport(t *testing.T) {
 }
 
 func TestRemainingDoesNotRise(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t, nil)
 		var customers sync.WaitGroup
@@ -304,6 +312,7 @@ func TestRemainingDoesNotRise(t *testing.T) {
 
 // A customer who stays just below the rate always finds a full bucket, however late the reports are.
 func TestAllowancesRefillOnTime(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t, nil)
 		local := 0
@@ -342,6 +351,7 @@ func TestUnchangedPoliciesKeepAllowances(t *testing.T) {
 }
 
 func TestOwnerOfAllowancesCrashes(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t, nil)
 		holder := s.mustWarm("plan", "ann")[0]
@@ -357,6 +367,7 @@ func TestOwnerOfAllowancesCrashes(t *testing.T) {
 // TestRandomAllowances is TestRandom for many keys that are too slow for leases. The network is slow, is cut
 // and breaks, recalls are lost, and nodes are paused.
 func TestRandomAllowances(t *testing.T) {
+	machine.Sweep(t)
 	local, denied := 0, 0
 	for seed := range uint64(max(*seeds, machine.Some(t, 2, 3, 12))) {
 		synctest.Test(t, func(t *testing.T) {
@@ -388,6 +399,7 @@ func TestRandomAllowances(t *testing.T) {
 
 // Nodes are added to a fleet with three seats, so that owners step down while guests hold their allowances.
 func TestGuestsHoldAllowances(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t, func(c *node.Config) {
 			c.MaxOwners = 3

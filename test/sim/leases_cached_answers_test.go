@@ -133,6 +133,7 @@ func overriding(text string) func(context.Context, *cachedKey) error {
 // TestChangesReachCachedAnswers crosses each way to decide without the owner with each change of a key. The
 // first check after the change must see it, unless a delay is documented. A new feature adds a row or a column.
 func TestChangesReachCachedAnswers(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	for _, row := range cachedAnswers {
 		t.Run(row.name, func(t *testing.T) {

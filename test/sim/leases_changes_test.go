@@ -200,6 +200,7 @@ func newChangingCallers(t *testing.T, seed uint64, cluster *fleet, single *membe
 // TestChangedLimitsApplyAsAtOneNode compares a cluster with a single node, while edits, tiers, overrides and rates in
 // code change the limits of keys whose checks need no message.
 func TestChangedLimitsApplyAsAtOneNode(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	for seed := range uint64(max(*seeds, machine.Seeds(1, 1, 20))) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

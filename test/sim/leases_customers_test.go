@@ -45,6 +45,7 @@ func (s *shop) checkCustomer(m *member, customer int) (hasWaited bool) {
 
 // A customer's first check looks up the API key and is forwarded. The second needs no message of its own.
 func TestMessagesOfRareCustomers(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	const rare = 300
 	for name, crowd := range map[string]struct {

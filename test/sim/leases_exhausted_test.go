@@ -9,11 +9,13 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestCrashUnderOverload is the demo in virtual time. Keys that are being denied gain only what the replica has
 // missed: neither a share's burst, nor a second time the tokens that fallbacks have admitted.
 func TestCrashUnderOverload(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		limit := bucket.Limit{Count: 50, Per: time.Second, Burst: 100}
 		var groups []*fleetGroup

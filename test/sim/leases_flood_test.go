@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // A client that is over one of its limits is denied at the node that it reaches. Its other limit is too small
 // for a lease or an allowance.
 func TestFloodStaysAtItsNode(t *testing.T) {
+	machine.Sweep(t)
 	limits := []string{
 		"[{rate: 5/min}]",
 		"[{rate: 5/min, algorithm: sliding_window}]",

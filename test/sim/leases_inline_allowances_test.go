@@ -7,9 +7,11 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func TestInlineLimitsAreExactWithAllowances(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t, nil)
 		limit := bucket.Limit{Count: 1, Per: time.Hour, Burst: 200}

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestLateSpending keeps a holder from its owner until its lease is burned and the bucket full again, empties that, and
@@ -11,6 +13,7 @@ import (
 // the oracle allows for it: the fault is a real one, and would be found without the allowance. One that was only cut
 // off knows that its lease has ended, however late it heard of it.
 func TestLateSpending(t *testing.T) {
+	machine.Sweep(t)
 	const stops, again = 3 * time.Second, 6 * time.Second
 	for _, c := range []struct {
 		name  string

@@ -44,6 +44,7 @@ func (s *shop) pause(req policy.Request, d time.Duration) (ends time.Time) {
 }
 
 func TestPauseRecallsLeasesAndAllowances(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newShop(t, nil)
 		req := policy.Request{Policy: "partner", Key: "ordinary"}

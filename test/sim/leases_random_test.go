@@ -14,6 +14,9 @@ import (
 // have refused, but for what the faults allow. Afterwards nothing stays lent.
 func TestRandom(t *testing.T) {
 	first, last := uint64(1), uint64(cmp.Or(*seeds, machine.Seeds(2, 3, 5)))
+	if machine.Brief() && *seeds == 0 {
+		first = last // the first seed uses no lease
+	}
 	if *seed != 0 {
 		first, last = *seed, *seed
 	}

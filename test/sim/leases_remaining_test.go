@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // eachVisitor runs do for some new keys at once. They begin at different phases of the reports.
@@ -26,6 +27,7 @@ func (s *site) eachVisitor(n int, do func(i int, key string)) {
 
 // Allowances, leases and the owner take turns at deciding the requests of one connection.
 func TestRemainingAtOneNodeRisesOnlyByRefill(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		requests := []policy.Request{visit, codeVisit, {Policy: "pair"}, {Policy: "quota"}, {Policy: "banning"}}
 		s := newSite(t, nil, requests...)
@@ -65,6 +67,7 @@ func TestRemainingAtOneNodeRisesOnlyByRefill(t *testing.T) {
 }
 
 func TestObedientClientsAreNotDenied(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		least := policy.Request{Policy: "least"}
 		s := newSite(t, nil, visit, least)
@@ -108,6 +111,7 @@ func TestObedientClientsAreNotDenied(t *testing.T) {
 
 // No answer shows the shares of other nodes. So the owner stops a request before those would use up the key.
 func TestRemainingIsExactBeforeADenial(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		least := policy.Request{Policy: "least"}
 		s := newSite(t, nil, least)
@@ -134,6 +138,7 @@ func TestRemainingIsExactBeforeADenial(t *testing.T) {
 
 // Bursts need both kinds of allowances back, and checks of two keys hold tokens that the other's owner recalls.
 func TestNoRecallTimesOutWithoutFailures(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		requests := []policy.Request{visit, {Policy: "pair"}}
 		s := newSite(t, nil, requests...)
@@ -163,6 +168,7 @@ func TestNoRecallTimesOutWithoutFailures(t *testing.T) {
 // A refund that meets a hold may leave one token to refill, as the design of allowances states.
 // That happens to about one visitor in 300, whereas one in six keeps a token if there is no refund.
 func TestDeniedCheckReturnsARecalledToken(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, nil, visit, policy.Request{Policy: "pair"})
 		var unrefunded atomic.Int64

@@ -135,6 +135,7 @@ func (s *site) admitted(req policy.Request, key string) (n int64) {
 }
 
 func TestStandingAllowancesDecideNewKeys(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		with := []policy.Request{visit, codeVisit, {Policy: "two"}}
 		without := []policy.Request{{Policy: "login", Limit: &bucket.Limit{Count: 5, Per: time.Minute, Burst: 5}}}
@@ -156,6 +157,7 @@ func TestStandingAllowancesDecideNewKeys(t *testing.T) {
 }
 
 func TestRouteThatFailsClosedHasNoStandingAllowance(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, nil)
 		for _, m := range s.ready() {
@@ -178,6 +180,7 @@ func TestRouteThatFailsClosedHasNoStandingAllowance(t *testing.T) {
 }
 
 func TestStandingAllowancesNeedManyKeys(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, nil)
 		for i := range 200 {
@@ -190,6 +193,7 @@ func TestStandingAllowancesNeedManyKeys(t *testing.T) {
 }
 
 func TestOperationsSeeStandingUsage(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s, ctx := newSite(t, nil, visit), t.Context()
 		// Each returns what is left afterwards.
@@ -243,6 +247,7 @@ func TestOperationsSeeStandingUsage(t *testing.T) {
 }
 
 func TestSmallerLimitSeesStandingUsage(t *testing.T) {
+	machine.Sweep(t)
 	for i := range 3 {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSite(t, nil, visit, codeVisit)
@@ -265,6 +270,7 @@ func TestSmallerLimitSeesStandingUsage(t *testing.T) {
 
 // A key keeps its usage when its limit is raised, so the new limit's holders must not find it unlisted.
 func TestRaisedLimitKeepsUsage(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		slow := policy.Request{Policy: "slow"}
 		s := newSite(t, nil, visit, slow)
@@ -282,6 +288,7 @@ func TestRaisedLimitKeepsUsage(t *testing.T) {
 
 // A policy with bans has no standing allowances, but an edit may add them while usage is unreported.
 func TestBanFollowsStandingUsage(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, nil, visit)
 		key, _ := s.spend(visit)
@@ -298,6 +305,7 @@ func TestBanFollowsStandingUsage(t *testing.T) {
 
 // Visitors send bursts at all nodes, while these are replaced one by one.
 func TestStandingAllowancesAreExact(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		pair := policy.Request{Policy: "pair"}
 		s := newSite(t, nil, visit, codeVisit, pair)
@@ -347,6 +355,7 @@ func TestStandingAllowancesAreExact(t *testing.T) {
 }
 
 func TestStandingRemainingDoesNotRise(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, nil, visit)
 		var visitors sync.WaitGroup
@@ -367,6 +376,7 @@ func TestStandingRemainingDoesNotRise(t *testing.T) {
 }
 
 func TestHolderOfStandingAllowanceCrashes(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, nil, visit)
 		key, holders := s.spend(visit)
@@ -387,6 +397,7 @@ func TestHolderOfStandingAllowanceCrashes(t *testing.T) {
 
 // The share of a crashed holder exceeds these limits, under which it has admitted nothing.
 func TestSmallLimitsIgnoreACrashedHolder(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, func(c *node.Config) { c.MaxOwners = 3 }, visit, codeVisit, policy.Request{Policy: "two"})
 		guest := s.start(name(3))
@@ -433,6 +444,7 @@ func TestOwnerOfStandingAllowanceCrashes(t *testing.T) {
 
 // TestStandingListIsBounded gives the partitions more overrides, or more busy keys, than they list.
 func TestStandingListIsBounded(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	for name, flood := range map[string]func(s *site, keys []string){
 		"overrides": func(s *site, keys []string) {
@@ -564,6 +576,7 @@ func TestRandomStandingAllowances(t *testing.T) {
 // A node returns its standing allowances in a gap of more than 10 s. The next burst gets them back with its
 // first checks, whenever it begins.
 func TestBurstsGetStandingAllowances(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t, nil, visit)
 		s.idle.Store(true)

@@ -9,12 +9,14 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/lease"
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 type checkFunc = func(context.Context, policy.Request) (policy.Decision, error)
 
 // A client sends exactly its quota. It leaves a lease behind each time that it moves to another node.
 func TestMovingClientGetsItsQuota(t *testing.T) {
+	machine.Sweep(t)
 	for _, tt := range []struct {
 		limits  string
 		quota   int

@@ -13,6 +13,7 @@ func nextBuild(c *node.Config) { c.Build = "next" }
 
 // TestLifeCrashingReleaseLosesNothing crashes several instances of a new build at once.
 func TestLifeCrashingReleaseLosesNothing(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	lifeBySize(t, func(_ *testing.T, d *deployment, n int) {
 		d.launch(max(n, 3), nil)
@@ -23,6 +24,7 @@ func TestLifeCrashingReleaseLosesNothing(t *testing.T) {
 
 // TestLifeCrashingHalfLosesNothing has a surge of 100 %, so that each crash also costs the quorum.
 func TestLifeCrashingHalfLosesNothing(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	lifeBySize(t, func(_ *testing.T, d *deployment, n int) {
 		n = min(n, 12)
@@ -34,6 +36,7 @@ func TestLifeCrashingHalfLosesNothing(t *testing.T) {
 
 // TestLifeCrashesWithinOneBuildLoseCounts shows that the tests above depend on the build.
 func TestLifeCrashesWithinOneBuildLoseCounts(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	life(t, "n=3", func(t *testing.T, d *deployment) {
 		d.launch(3, nil)
@@ -46,6 +49,7 @@ func TestLifeCrashesWithinOneBuildLoseCounts(t *testing.T) {
 
 // TestLifeRollbackRestoresLimits withdraws a release whose policy file has a higher revision, and halves all limits.
 func TestLifeRollbackRestoresLimits(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	good := func(c *node.Config) { c.PolicySource = node.Source{Kind: node.SourceFile, Revision: 1000} }
 	for _, tt := range []struct {

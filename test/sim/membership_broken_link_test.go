@@ -196,6 +196,7 @@ func (l *linkTest) reported() string {
 }
 
 func TestBrokenLink(t *testing.T) {
+	machine.Sweep(t)
 	for name, c := range map[string]struct{ atGuest, out, in bool }{
 		"member":           {false, true, true},
 		"member, outbound": {false, true, false},
@@ -282,6 +283,7 @@ func TestBrokenLinkLosesItsRelay(t *testing.T) {
 
 // TestBrokenLinkWhileMembersChange moves partitions to and across the link, which is broken before its node starts.
 func TestBrokenLinkWhileMembersChange(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := newLargeRun(t, machine.Seed(t), 3, func(c *node.Config) { c.Ring.Partitions = 31 })
 		all := r.running()

@@ -16,6 +16,7 @@ var comings = flag.Int("comings", 0, "how many nodes come and go in TestChurnLea
 // TestChurnLeaksNothing lets many nodes join and leave one after the other, and checks that their resources are
 // released.
 func TestChurnLeaksNothing(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newFleet(t, 1, fleetGroups()[:3], nil)
 		for i := range 3 {

@@ -97,6 +97,7 @@ func TestLifeFoundsBesideClosedPorts(t *testing.T) {
 }
 
 func TestLifeServesWithoutCluster(t *testing.T) {
+	machine.Sweep(t)
 	for name, how := range map[string]error{"silent": errSilent, "another program": errOtherProgram} {
 		life(t, name, func(t *testing.T, d *deployment) {
 			dead := d.addDead(how)

@@ -70,6 +70,7 @@ func (f *idleFleet) wantFrames(when string, least, most float64) {
 }
 
 func TestIdleNodeSendsOneFrameToEachPeer(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newIdleFleet(t, 10, nil)

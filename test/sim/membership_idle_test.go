@@ -58,6 +58,7 @@ func wantRest(t *testing.T) {
 
 // The profile covers the whole process, so this test must not run in parallel with others.
 func TestIdleJobsRunOnTheSecond(t *testing.T) {
+	machine.Sweep(t)
 	t.Run("with disks", func(t *testing.T) {
 		withSettings(t, 3, func(o *settingsOracle) { wantRest(o.t) })
 	})

@@ -61,6 +61,7 @@ func TestLifeGracefulRollout(t *testing.T) {
 }
 
 func TestLifeRolloutWithoutCloseKeepsQuorum(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	lifeBySize(t, func(t *testing.T, d *deployment, n int) {
 		old := d.launch(n, withoutRecovery)
@@ -71,6 +72,7 @@ func TestLifeRolloutWithoutCloseKeepsQuorum(t *testing.T) {
 }
 
 func TestLifeKillsThreeSecondsApartLoseNothing(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	replace := func(d *deployment, n int, r release) {
 		for _, p := range d.launch(n, r) {
@@ -87,6 +89,7 @@ func TestLifeKillsThreeSecondsApartLoseNothing(t *testing.T) {
 
 // TestLifeAutoscaling shrinks by one instance every 700 ms, which is less than Settle.
 func TestLifeAutoscaling(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	peak := max(8, slices.Max(lifeSizes(t)))
 	life(t, fmt.Sprint("peak=", peak), func(t *testing.T, d *deployment) {
@@ -107,6 +110,7 @@ func TestLifeAutoscaling(t *testing.T) {
 }
 
 func TestLifeHalfIsReplaced(t *testing.T) {
+	machine.Sweep(t)
 	lifeBySize(t, func(t *testing.T, d *deployment, n int) {
 		pods := d.launchAndIdle(n, nil, 45*time.Second) // all have seen each other in DNS
 		half := (n + 1) / 2
@@ -131,6 +135,7 @@ func TestLifeHalfIsReplaced(t *testing.T) {
 
 // TestLifeAllCloseWhileReplacementsStart varies the start of the replacements around the last handoff.
 func TestLifeAllCloseWhileReplacementsStart(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	for _, head := range []time.Duration{0, 3 * ms, 30 * ms, 200 * ms} {
 		life(t, fmt.Sprint("head start=", head), func(t *testing.T, d *deployment) {
@@ -170,6 +175,7 @@ func (d *deployment) crashLoop(n int, r release) {
 }
 
 func TestLifeCrashingCanaryIsRolledBack(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	lifeBySize(t, func(t *testing.T, d *deployment, n int) {
 		d.dns = dnsBehavior{} // a list of three keeps a member that a cache never listed until Forget
@@ -181,6 +187,7 @@ func TestLifeCrashingCanaryIsRolledBack(t *testing.T) {
 
 // TestLifeSlowMembersRejoinWithTheirUsage stalls two of five, so that some keys lose owner and replica.
 func TestLifeSlowMembersRejoinWithTheirUsage(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	for _, stall := range []time.Duration{3 * time.Second, 6 * time.Second} {
 		life(t, stall.String(), func(t *testing.T, d *deployment) {
@@ -196,6 +203,7 @@ func TestLifeSlowMembersRejoinWithTheirUsage(t *testing.T) {
 
 // TestLifeMixed draws the events of a fleet's life at random, each during a pause or a network partition.
 func TestLifeMixed(t *testing.T) {
+	machine.Sweep(t)
 	events := machine.Some(t, 1, 1, 4)
 	life(t, "random", func(t *testing.T, d *deployment) {
 		r := rand.New(rand.NewPCG(d.dice.Uint64(), 22))

@@ -52,6 +52,7 @@ func planned(t *testing.T, seed uint64, nodes int, plan func(f *fleet)) {
 }
 
 func TestJoins(t *testing.T) {
+	machine.Sweep(t)
 	planned(t, 1, 3, func(f *fleet) {
 		for i := range 2 {
 			f.start(name(10 + i))
@@ -61,6 +62,7 @@ func TestJoins(t *testing.T) {
 }
 
 func TestLeaves(t *testing.T) {
+	machine.Sweep(t)
 	planned(t, 2, 5, func(f *fleet) {
 		for i := range 2 {
 			f.leave(name(i))
@@ -71,6 +73,7 @@ func TestLeaves(t *testing.T) {
 // TestMovesOverSlowLinks has partitions take so long on their way that much changes in them meanwhile. Checks that come too
 // late for their owner go after the partition, and wait where it goes: they are not sent back.
 func TestMovesOverSlowLinks(t *testing.T) {
+	machine.Sweep(t)
 	planned(t, 6, 3, func(f *fleet) {
 		f.slow.Store(int64(60 * time.Millisecond))
 		f.start(name(10))
@@ -88,6 +91,7 @@ func TestMovesOverSlowLinks(t *testing.T) {
 
 // TestRollSameIDs restarts every node under its own id, one after the other, as a StatefulSet does.
 func TestRollSameIDs(t *testing.T) {
+	machine.Sweep(t)
 	planned(t, 3, 3, func(f *fleet) {
 		for i := range 3 {
 			f.leave(name(i))
@@ -99,6 +103,7 @@ func TestRollSameIDs(t *testing.T) {
 
 // TestRollNewIDs replaces every node by one of another id, as a Deployment does.
 func TestRollNewIDs(t *testing.T) {
+	machine.Sweep(t)
 	planned(t, 4, 3, func(f *fleet) {
 		for i := range 3 {
 			f.start(name(10 + i))
@@ -122,6 +127,7 @@ func TestOneToFiveToOne(t *testing.T) {
 
 // TestRollingUpgrade has nodes of two frame versions side by side, this one and the next, while all are restarted with the newer one.
 func TestRollingUpgrade(t *testing.T) {
+	machine.Sweep(t)
 	planned(t, 6, 0, func(f *fleet) {
 		f.version = protocol.MaxVersion
 		for i := range 3 {

@@ -194,6 +194,7 @@ func TestNewcomerWithAnotherFile(t *testing.T) {
 }
 
 func TestNewcomerBehindBlockedPort(t *testing.T) {
+	machine.Sweep(t)
 	for name, opens := range map[string]bool{"it stays blocked": false, "it opens": true} {
 		life(t, name, func(t *testing.T, d *deployment) {
 			stable := withLimit(t, establishedLimit)
@@ -230,6 +231,7 @@ func TestNewcomerThatNeedsStoredKeys(t *testing.T) {
 
 // TestNewcomersWithOwnCluster also crashes an owner afterwards, whose heir must not use the newcomers' former counts.
 func TestNewcomersWithOwnCluster(t *testing.T) {
+	machine.Sweep(t)
 	life(t, "larger", func(t *testing.T, d *deployment) {
 		stable := withLimit(t, establishedLimit)
 		o := establish(t, d, 2, stable)

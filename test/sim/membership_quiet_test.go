@@ -88,6 +88,7 @@ func (d *deployment) hasAllOwners() bool {
 }
 
 func TestQuietTakeover(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	quietLife(t, "first and second crash", func(t *testing.T, d *deployment) {
 		pods := d.launchQuiet(5, nil)
@@ -107,6 +108,7 @@ func TestQuietTakeover(t *testing.T) {
 }
 
 func TestQuietClusterAppliesABlock(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	quietLife(t, "block", func(t *testing.T, d *deployment) {
 		d.launchQuiet(3, nil)
@@ -138,6 +140,7 @@ func TestQuietClusterAppliesABlock(t *testing.T) {
 
 // TestQuietReplicas crashes an owner 0.1 s after some checks, while its loops rest.
 func TestQuietReplicas(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	quietLife(t, "crash", func(t *testing.T, d *deployment) {
 		pods := d.launchQuiet(3, nil)
@@ -170,6 +173,7 @@ func TestQuietReplicas(t *testing.T) {
 }
 
 func TestQuietGracefulRollout(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	quietLifeBySize(t, func(t *testing.T, d *deployment, n int) {
 		old := d.launchAndIdle(n, nil, time.Duration(machine.Few(13, 3600))*time.Second)
@@ -185,6 +189,7 @@ func TestQuietGracefulRollout(t *testing.T) {
 }
 
 func TestQuietRolloutWithoutClose(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	quietLifeBySize(t, func(_ *testing.T, d *deployment, n int) {
 		d.mustRoll(d.launchQuiet(n, withoutRecovery), rollout{to: withoutRecovery, surge: 1, stop: d.kill})
@@ -201,6 +206,7 @@ func TestQuietRolloutWithoutClose(t *testing.T) {
 // TestQuietStartWaitsForAVictim starts two instances 0.3 s apart, and kills an old one when the first is ready. If
 // the second were ready before the takeover, a rollout would kill the replica too.
 func TestQuietStartWaitsForAVictim(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	quietLife(t, "surge=2", func(t *testing.T, d *deployment) {
 		old := d.launchQuiet(3, nil)
@@ -222,6 +228,7 @@ func TestQuietStartWaitsForAVictim(t *testing.T) {
 
 // TestQuietKillsLoseNothingWithSpacing stops each instance before its replacement starts.
 func TestQuietKillsLoseNothingWithSpacing(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	quietLifeBySize(t, func(_ *testing.T, d *deployment, n int) {
 		spacing := 4 * time.Second
@@ -237,6 +244,7 @@ func TestQuietKillsLoseNothingWithSpacing(t *testing.T) {
 
 // TestQuietFaults injects a fault just as a quiet period begins, and another while its leases run out.
 func TestQuietFaults(t *testing.T) {
+	machine.Sweep(t)
 	rounds := machine.Some(t, 1, 2, 4)
 	quietLife(t, "random", func(t *testing.T, d *deployment) {
 		d.launch(5, nil)
@@ -268,6 +276,7 @@ func TestQuietFaults(t *testing.T) {
 }
 
 func TestQuietEndsAtAnObjection(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	failClosed := func(t *testing.T, m *member) {
 		limiter, err := limit.New(limit.Config{Using: m.Node})
@@ -326,6 +335,7 @@ func (d *deployment) withState(state string) *member {
 }
 
 func TestQuietWithAnUnusedRedisListener(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	quietLife(t, "before and after its use", func(t *testing.T, d *deployment) {
 		d.launch(3, nil)
@@ -342,6 +352,7 @@ func TestQuietWithAnUnusedRedisListener(t *testing.T) {
 }
 
 func TestQuietNeedsNoDisk(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	quietLife(t, "a disk", func(t *testing.T, d *deployment) {
 		pods := d.launchAndIdle(3, func(c *node.Config) { c.Store = new(disk) }, 2*untilQuiet)

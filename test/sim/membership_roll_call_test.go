@@ -18,6 +18,7 @@ func firstFounds(c *node.Config) {
 
 // TestLifeSplitIsReported lists an instance that the others cannot reach.
 func TestLifeSplitIsReported(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	life(t, "one of three", func(t *testing.T, d *deployment) {
 		pods := append(d.scaleUp(1, nil), d.scaleUp(2, nil)...)
@@ -38,6 +39,7 @@ func TestLifeSplitIsReported(t *testing.T) {
 
 // TestLifeRollCallApplies kills one of two instances, both of which have joined a running cluster.
 func TestLifeRollCallApplies(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	for _, c := range []struct {
 		name     string
@@ -104,6 +106,7 @@ func TestLifeFailClosedReopensAfterHeal(t *testing.T) {
 // TestLifePartitionAndDNS cuts one of three off. If DNS hides running instances, which the roll call
 // assumes that it does not, each side admits one burst, but limits that fail closed stay closed on one.
 func TestLifePartitionAndDNS(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	for name, hides := range map[string]bool{"truthful": false, "hides the other side": true} {
 		life(t, name, func(t *testing.T, d *deployment) {

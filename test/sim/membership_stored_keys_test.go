@@ -8,6 +8,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/ring"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // keyedHeal is shorter than the default, to save time.
@@ -112,6 +113,7 @@ func (s keyedService) wantServing(pods ...*pod) {
 
 // TestStoredKeysEndTheWait has more instances than copies of the one key.
 func TestStoredKeysEndTheWait(t *testing.T) {
+	machine.Sweep(t)
 	keyedLife(t, "a dead address", func(t *testing.T, s keyedService) {
 		s.addDead(errSilent)
 		pods := s.add(2)
@@ -127,6 +129,7 @@ func TestStoredKeysEndTheWait(t *testing.T) {
 }
 
 func TestWaitForStoredKeysEndsAfterHeal(t *testing.T) {
+	machine.Sweep(t)
 	keyedLife(t, "despite a restart", func(t *testing.T, s keyedService) {
 		s.addDead(errSilent)
 		pods := s.add(2)
@@ -153,6 +156,7 @@ func TestNoWaitForStoredKeys(t *testing.T) {
 
 // TestNewcomersThatNeedStoredKeys has two that reach each other, but not the cluster with the keys.
 func TestNewcomersThatNeedStoredKeys(t *testing.T) {
+	machine.Sweep(t)
 	keyedLife(t, "the port opens", func(t *testing.T, s keyedService) {
 		s.store(s.add(2)[0], "old")
 		newcomers := s.addApart(2)
@@ -175,6 +179,7 @@ func TestNewcomersThatNeedStoredKeys(t *testing.T) {
 
 // TestStoredKeysDoNotEndTheWaitForRunningInstance lets gossip find an instance whose peer port is blocked.
 func TestStoredKeysDoNotEndTheWaitForRunningInstance(t *testing.T) {
+	machine.Sweep(t)
 	keyedLife(t, "after the founding", func(t *testing.T, s keyedService) {
 		s.addDead(errSilent)
 		pods := s.add(2)

@@ -137,6 +137,7 @@ func TestZoneLoss(t *testing.T) {
 
 // TestZoneLossWithoutZones: the same crash loses counts if the nodes are not told their zones.
 func TestZoneLossWithoutZones(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		none := map[string]string{}
@@ -156,6 +157,7 @@ func TestZoneLossWithoutZones(t *testing.T) {
 // TestZonesWithOlderNodes checks that all nodes choose the same successors during a rolling upgrade, and that
 // these fetch the replicas.
 func TestZonesWithOlderNodes(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	for _, lost := range [][]string{{"a1"}, {"a1", "a2"}, {"c1"}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -169,6 +171,7 @@ func TestZonesWithOlderNodes(t *testing.T) {
 
 // TestZoneChanges: a node crashes and is back at once in another zone, which is then lost.
 func TestZoneChanges(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		z := newZoned(t, append(sixNodes[:6:6], "c3"), nil, true)
@@ -185,6 +188,7 @@ func TestZoneChanges(t *testing.T) {
 
 // TestTwoZones: the loss of one of two zones is the loss of the quorum. After Heal all counts continue.
 func TestTwoZones(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	for _, names := range [][]string{{"a1", "a2", "b1", "b2"}, {"a1", "a2", "a3", "b1"}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -199,6 +203,7 @@ func TestTwoZones(t *testing.T) {
 
 // TestZoneReturnsAfterHeal: nodes that were cut off for longer than Heal begin again, and still know the zones.
 func TestZoneReturnsAfterHeal(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		z := newZoned(t, sixNodes, nil, false)

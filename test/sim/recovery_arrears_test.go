@@ -189,6 +189,7 @@ func (l *latecomers) wantLimitedAfterwards() {
 }
 
 func TestUsageOutlastsAnOutage(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		l := newLatecomers(t, fiveNodes[:3], 0, func(*node.Config) {})
 		heal := l.cut("n1")

@@ -71,6 +71,7 @@ func TestBackupWhileMembersChange(t *testing.T) {
 }
 
 func TestBackupOmitsNoPartition(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	for size, want := range map[int]string{3: "cannot be saved", 5: "drossel members rm"} {
 		synctest.Test(t, func(t *testing.T) {

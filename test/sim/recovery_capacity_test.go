@@ -101,6 +101,7 @@ func compactEagerly(c *node.Config) { c.Groups = eagerDisk{GroupStore: c.Groups}
 // TestRestoreLargerThanFirstNode restores five tables onto one node. What does not fit must stay
 // on disk, through compactions and a crash, until other nodes join.
 func TestRestoreLargerThanFirstNode(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newCustomers(t, 1, fiveNodes, 0.85, compactEagerly)
 		c.kill()
@@ -133,6 +134,7 @@ func TestRestoreLargerThanFirstNode(t *testing.T) {
 }
 
 func TestFullTablesSurviveRestartAndCrash(t *testing.T) {
+	machine.Sweep(t)
 	withAndWithoutDisks(t, func(t *testing.T, disks bool) {
 		c := newCustomers(t, 2, fiveNodes[:3], 0.85, func(c *node.Config) {
 			if !disks {
@@ -173,6 +175,7 @@ func TestStarvationWithFullTables(t *testing.T) {
 // TestUnreadableDisksAreMergedLater checks that a read error counts neither as an empty disk nor as
 // permission to compact it.
 func TestUnreadableDisksAreMergedLater(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		var broken atomic.Bool
 		c := newCustomers(t, 3, fiveNodes[:3], 0.5, func(c *node.Config) {
@@ -194,9 +197,15 @@ func TestUnreadableDisksAreMergedLater(t *testing.T) {
 }
 
 // TestNewCustomersWhileTablesOverflow adds customers while two nodes hold the keys of three.
-func TestNewCustomersWhileTablesOverflow(t *testing.T) { addCustomersWithoutRoom(t, 2) }
+func TestNewCustomersWhileTablesOverflow(t *testing.T) {
+	machine.Sweep(t)
+	addCustomersWithoutRoom(t, 2)
+}
 
-func TestNewCustomersWhileTablesAreFull(t *testing.T) { addCustomersWithoutRoom(t, 3) }
+func TestNewCustomersWhileTablesAreFull(t *testing.T) {
+	machine.Sweep(t)
+	addCustomersWithoutRoom(t, 3)
+}
 
 // addCustomersWithoutRoom checks that what fallbacks admit is charged when there is room again.
 func addCustomersWithoutRoom(t *testing.T, remaining int) {
@@ -226,6 +235,7 @@ func addCustomersWithoutRoom(t *testing.T, remaining int) {
 }
 
 func TestStatusWarnsOfCapacity(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newCustomers(t, 5, fiveNodes[:3], 0.7, nil)
 		anyNode := func(is func(overview.Capacity) bool) bool {

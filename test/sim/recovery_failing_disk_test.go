@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/node/store"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // failWrites makes all writes of some nodes fail.
@@ -31,6 +32,7 @@ func (h *history) startWithout(late ...string) {
 
 // The disk of n1 accepts no write at all, so only the other nodes can know that it is outdated.
 func TestFailingDiskIsNotTakenForCurrent(t *testing.T) {
+	machine.Sweep(t)
 	for _, c := range []struct {
 		size int
 		late []string
@@ -75,6 +77,7 @@ func (h *history) failInStore(name string) {
 
 // The latest changes are on one disk only, because partitions could not leave the full ones, or not in time.
 func TestFullDiskIsNotTakenForCurrent(t *testing.T) {
+	machine.Sweep(t)
 	for name, c := range map[string]struct {
 		size             int
 		full, lost, late []string

@@ -12,11 +12,13 @@ import (
 
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/nodetest"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestErasedUsageDoesNotReturn checks that an erased customer's usage returns neither from replicas after a
 // failover, nor from disks after a full restart, and that no disk has it a few minutes later.
 func TestErasedUsageDoesNotReturn(t *testing.T) {
+	machine.Sweep(t)
 	for _, then := range []string{"the owner is lost", "all nodes leave", "all nodes are killed"} {
 		t.Run(then, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // setHung makes disks hang or recover, and waits until the partitions have followed.
@@ -22,6 +23,7 @@ func (o *settingsOracle) setHung(hung bool, names ...string) {
 }
 
 func TestHungDisksGiveUpTheirPartitions(t *testing.T) {
+	machine.Sweep(t)
 	for hung := 1; hung <= 2; hung++ {
 		withSettings(t, 3, func(o *settingsOracle) {
 			all := o.names()
@@ -61,6 +63,7 @@ func TestLimitsAreDecidedWhileAllDisksHang(t *testing.T) {
 
 // The roster on a hung disk still claims the partitions that its node has given up since.
 func TestHungDiskIsNotTakenForTheLastHolder(t *testing.T) {
+	machine.Sweep(t)
 	withSettings(t, 5, func(o *settingsOracle) {
 		o.setHung(true, "n1")
 		o.wantChanges(len(o.settings))

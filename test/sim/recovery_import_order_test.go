@@ -10,6 +10,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/store"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const exportedCustomers = 12
@@ -76,6 +77,7 @@ func wantInAnyOrder(t *testing.T, want int64, files [3][]byte) {
 
 // TestImportOrderKeepsRefunds has a disk without a record of the refunded keys, because they have no usage.
 func TestImportOrderKeepsRefunds(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		var files [3][]byte
 		dir := t.TempDir()
@@ -99,6 +101,7 @@ func TestImportOrderKeepsRefunds(t *testing.T) {
 
 // TestImportOrderAddsClusterOnce has exports of two clusters, and one from after they were merged.
 func TestImportOrderAddsClusterOnce(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		var files [3][]byte
 		dirs := []string{t.TempDir(), t.TempDir()}

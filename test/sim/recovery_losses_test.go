@@ -48,6 +48,7 @@ func TestCrash(t *testing.T) {
 
 // TestPartition isolates two of five nodes for 20 s, and checks each fallback on both sides.
 func TestPartition(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		limit := bucket.Limit{Count: 10, Per: time.Second, Burst: 100}
@@ -101,6 +102,7 @@ func TestPartition(t *testing.T) {
 // TestOwnerLossEmptiesBucket checks that a limit with on_owner_loss: empty has no tokens after a failover, so
 // that nothing is admitted twice, including leased tokens.
 func TestOwnerLossEmptiesBucket(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		var groups []*fleetGroup
 		for i := range 20 {

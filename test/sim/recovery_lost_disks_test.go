@@ -14,6 +14,7 @@ import (
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/store"
 	"github.com/drossel-dev/drossel/ring"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // A storeFleet is nodes with real data directories.
@@ -78,6 +79,7 @@ func (f *storeFleet) powerOff(names ...string) {
 }
 
 func TestExportsNameAwaitedDisks(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newStoreFleet(t)
 		kept, lost := []string{name(0), name(1), name(2)}, []string{name(3), name(4)}

@@ -61,6 +61,7 @@ func (c *pairedCalls) settle(at string, tokens int64) {
 
 // TestMergeOfExtendedReservations: the steps of a call go to different nodes, while n2 is cut off.
 func TestMergeOfExtendedReservations(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	for name, tt := range map[string]struct {
 		run  func(c *pairedCalls, cut func())

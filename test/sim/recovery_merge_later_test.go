@@ -181,6 +181,7 @@ func TestMergeChains(t *testing.T) {
 // TestMergeDeduplicatesRequestIDs repeats a request long after the takeover, both before and after its first
 // owner returns.
 func TestMergeDeduplicatesRequestIDs(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		l := newQuotasAt(t, 8, fiveNodes, func(*node.Config) {})
@@ -254,6 +255,7 @@ func TestMergeCounters(t *testing.T) {
 
 // A node replays its last settlements to a new owner. Their former owner has them too, on the other side.
 func TestSettlementsBeforeLongPartitionCountOnce(t *testing.T) {
+	machine.Sweep(t)
 	for _, disks := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			l := newQuotas(t, 3, disks)

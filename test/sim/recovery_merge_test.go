@@ -36,6 +36,7 @@ func TestCPUStarvationKeepsQuotas(t *testing.T) {
 
 // TestOwnerAndReplicaReturn: two nodes are away while the others take over and admit more.
 func TestOwnerAndReplicaReturn(t *testing.T) {
+	machine.Sweep(t)
 	withAndWithoutDisks(t, func(t *testing.T, disks bool) {
 		l := newQuotas(t, 1, disks)
 		l.useAll("n1", "open", 7) // too late for most replicas
@@ -52,6 +53,7 @@ func TestOwnerAndReplicaReturn(t *testing.T) {
 // TestMergeFromReturningDisks crashes two nodes, and restarts them with their disks after the others have
 // admitted more.
 func TestMergeFromReturningDisks(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		l := newQuotas(t, 2, true)
 		l.crashNow("n4", "n5")
@@ -70,6 +72,7 @@ func TestMergeFromReturningDisks(t *testing.T) {
 // TestMergeKeepsUsageOfBothSides checks that both sides of a partition that lasts longer than Heal admit
 // requests, and that the usage of both is kept.
 func TestMergeKeepsUsageOfBothSides(t *testing.T) {
+	machine.Sweep(t)
 	for _, disks := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			l := newQuotas(t, 3, disks)
@@ -87,6 +90,7 @@ func TestMergeKeepsUsageOfBothSides(t *testing.T) {
 
 // TestMergeKeepsRefunds: neither a refund just before a takeover nor one after it is undone.
 func TestMergeKeepsRefunds(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		l := newQuotas(t, 4, true)
 		refund := func(tokens int64) {
@@ -129,6 +133,7 @@ func TestRecoveryLogsWhatItWaitsFor(t *testing.T) {
 
 // TestMergeKeepsResets: keys are reset while their former owners and replicas are away.
 func TestMergeKeepsResets(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		l := newQuotas(t, 5, true)
 		heal := l.cut("n4", "n5")
@@ -155,6 +160,7 @@ func TestMergeKeepsResets(t *testing.T) {
 // TestMergeCountsRepeatsOnce: reservations and requests with an ID reach both the former owner and the new
 // one, whether that has a replica or not.
 func TestMergeCountsRepeatsOnce(t *testing.T) {
+	machine.Sweep(t)
 	for _, away := range [][]string{{"n5"}, {"n4", "n5"}} {
 		synctest.Test(t, func(t *testing.T) {
 			l, ctx := newQuotas(t, 7, true), context.Background()

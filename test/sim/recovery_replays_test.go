@@ -15,6 +15,7 @@ import (
 // TestReplaysCountOnce cuts nodes with disks off for just long enough that they are replaced. Their usage then
 // reaches the new owners in three ways: from disks, from their memory, and by replays.
 func TestReplaysCountOnce(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	faults := map[string]func(*lives){
 		"all links": func(l *lives) {

@@ -15,6 +15,7 @@ import (
 
 // TestBackupHasReservations imports a backup over disks of any age. Each request counts once.
 func TestBackupHasReservations(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	for _, age := range []string{"empty", "older", "same", "newer"} {
 		t.Run(age, func(t *testing.T) {

@@ -107,6 +107,7 @@ func TestReservationsSurviveRestarts(t *testing.T) {
 
 // TestSettlementsSurviveStop: a node that is cut off has confirmed settlements, so no caller repeats them.
 func TestSettlementsSurviveStop(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		l := newQuotasWithDirs(t)
 		settle := l.reserveAll(true, time.Minute)
@@ -192,6 +193,7 @@ func TestReservationsThroughRandomRestarts(t *testing.T) {
 // TestExpectOneJoinsRunningCluster: after an outage, an operator gives every node Expect 1. If each founded a cluster,
 // its restored usage would pass for an owner's last state after the next crash.
 func TestExpectOneJoinsRunningCluster(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		l := newQuotasWithDirs(t)
@@ -256,6 +258,7 @@ func TestLateDisksBringTheirReservations(t *testing.T) {
 
 // Nodes restart one by one with Expect 1, while the last usage of the first is only in memory.
 func TestSecondFounderKeepsUnwrittenUsage(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		l := newQuotasAt(t, 1, fiveNodes[:3], func(c *node.Config) { c.Heal = quotaHeal })
@@ -280,6 +283,7 @@ func TestSecondFounderKeepsUnwrittenUsage(t *testing.T) {
 
 // TestLateDisksAfterResetOfOneLimit: their reservations still count for the other limits of the key.
 func TestLateDisksAfterResetOfOneLimit(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	const two = "{name: kept, quota: 1000/month, unit: tokens}, {name: reset, quota: 990/day, unit: tokens}"
 	set, err := policy.Parse("limits.yaml", []byte(strings.Replace(quotasYAML, "{quota: 1000/month, unit: tokens}", two, 1)))

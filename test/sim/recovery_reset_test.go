@@ -9,6 +9,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 const resetYAML = `version: 1
@@ -59,6 +60,7 @@ func (l *lives) wantBoth(at string, a, b int) {
 
 // The usage returns neither from replicas nor from disks, and a refund of it is still skipped.
 func TestResetSurvivesCrashes(t *testing.T) {
+	machine.Sweep(t)
 	for name, crash := range map[string]func(*lives){
 		"one node":  func(l *lives) { l.crashNow("n3"); time.Sleep(10 * time.Second) },
 		"all nodes": func(l *lives) { l.kill(); l.begin("n3", "n2", "n1") },
@@ -84,6 +86,7 @@ func TestResetSurvivesCrashes(t *testing.T) {
 
 // Keys are reset while their former owners and replicas are away. The merge restores only the other limit.
 func TestMergeKeepsResetOfOneLimit(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		l := newResettable(t, fiveNodes)
 		heal := l.cut("n4", "n5")
@@ -98,6 +101,7 @@ func TestMergeKeepsResetOfOneLimit(t *testing.T) {
 
 // After a takeover, on_owner_loss: empty denies even keys that the new owner has never seen.
 func TestResetUnblocksAfterOwnerLoss(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		l := newResettable(t, fiveNodes)
 		l.crashNow("n4", "n5")

@@ -19,6 +19,7 @@ import (
 // with one disk lost. All usage of durable limits before the last write must survive, and only later usage may
 // be admitted twice.
 func TestFullClusterRestart(t *testing.T) {
+	machine.Sweep(t)
 	for _, how := range []string{"SIGTERM", "SIGKILL"} {
 		for lost := range 4 {
 			t.Run(fmt.Sprint(how, " ", lost), func(t *testing.T) {
@@ -69,6 +70,7 @@ func TestFullClusterRestart(t *testing.T) {
 // misses one run and returns with stale data. The recorded usage must be at least what was written, and at most
 // what was consumed.
 func TestRepeatedClusterRestarts(t *testing.T) {
+	machine.Sweep(t)
 	for seed := range uint64(cmp.Or(*manyLives, machine.Seeds(1, 3, 10))) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -142,6 +144,7 @@ func TestRepeatedClusterRestarts(t *testing.T) {
 // waits until an operator removes them. After a graceful stop they cannot be, so it decides limits after a while,
 // and reports what it waits for until then.
 func TestOnlyOneNodeRestarts(t *testing.T) {
+	machine.Sweep(t)
 	for _, left := range []bool{false, true} {
 		t.Run(fmt.Sprint("left=", left), func(t *testing.T) { synctest.Test(t, func(t *testing.T) { backAlone(t, left) }) })
 	}
@@ -266,6 +269,7 @@ func TestFullDisk(t *testing.T) {
 
 // TestSimultaneousStopKeepsLastChanges stops all nodes while their replicas lack the last changes.
 func TestSimultaneousStopKeepsLastChanges(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		names := fiveNodes[:3]
 		l := newQuotasAt(t, 1, names, func(*node.Config) {})

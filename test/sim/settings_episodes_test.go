@@ -13,6 +13,7 @@ import (
 
 	"github.com/drossel-dev/drossel/node/nodetest"
 	"github.com/drossel-dev/drossel/node/store"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // manyPartitions is more than a node recovers at once.
@@ -36,6 +37,7 @@ var episodes = []struct {
 }
 
 func TestSettingsEpisodes(t *testing.T) {
+	machine.Sweep(t)
 	for _, e := range episodes {
 		t.Run(e.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -74,6 +76,7 @@ func TestMergesAreAudited(t *testing.T) {
 
 // The quorum returns after so long that it removes n2 at once.
 func TestRemovedReplicaIsAwaited(t *testing.T) {
+	machine.Sweep(t)
 	withSettings(t, 4, func(o *settingsOracle) {
 		o.kill("n2", "n4")
 		time.Sleep(settingsForget + 600*time.Millisecond)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/nodetest"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func TestMinorityChangesNoSettings(t *testing.T) {
@@ -46,6 +47,7 @@ func TestMinorityChangesNoSettings(t *testing.T) {
 }
 
 func TestOperatorRemovesMissingMajority(t *testing.T) {
+	machine.Sweep(t)
 	for _, after := range []time.Duration{2 * time.Second, 2 * settingsHeal} {
 		withSettings(t, 3, func(o *settingsOracle) {
 			o.kill("n2", "n3")
@@ -82,6 +84,7 @@ func TestRunningMemberIsNotRemoved(t *testing.T) {
 }
 
 func TestLastNodeToStopIsAwaited(t *testing.T) {
+	machine.Sweep(t)
 	withSettings(t, 3, func(o *settingsOracle) {
 		o.stop("n1")
 		o.stop("n2")
@@ -105,6 +108,7 @@ func TestLastNodeToStopIsAwaited(t *testing.T) {
 }
 
 func TestUnknownSettingsWaitForOperator(t *testing.T) {
+	machine.Sweep(t)
 	withSettings(t, 5, func(o *settingsOracle) {
 		o.kill("n4", "n5")
 		time.Sleep(3 * settingsHeal) // both are removed
@@ -148,6 +152,7 @@ func TestUnknownSettingsWaitForOperator(t *testing.T) {
 }
 
 func TestRestartWithoutSomeDisks(t *testing.T) {
+	machine.Sweep(t)
 	for _, graceful := range []bool{false, true} {
 		t.Run(fmt.Sprint("graceful ", graceful), func(t *testing.T) {
 			withSettings(t, 5, func(o *settingsOracle) {
@@ -173,6 +178,7 @@ func TestRestartWithoutSomeDisks(t *testing.T) {
 }
 
 func TestScalingNeedsNoCommand(t *testing.T) {
+	machine.Sweep(t)
 	withSettings(t, 3, func(o *settingsOracle) {
 		restart := func() {
 			time.Sleep(time.Second)
@@ -198,6 +204,7 @@ func TestScalingNeedsNoCommand(t *testing.T) {
 }
 
 func TestOldDiskRevivesNothing(t *testing.T) {
+	machine.Sweep(t)
 	for _, together := range []bool{false, true} {
 		t.Run(fmt.Sprint("starts with the others ", together), func(t *testing.T) {
 			withSettings(t, 3, func(o *settingsOracle) {
@@ -236,6 +243,7 @@ func TestOldDiskRevivesNothing(t *testing.T) {
 }
 
 func TestFleetKeepsSettingsOfInstancesThatWereCutOff(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newSettingsCluster(t)
 		c.diskless = true
@@ -256,6 +264,7 @@ func TestFleetKeepsSettingsOfInstancesThatWereCutOff(t *testing.T) {
 
 // Two nodes without disks are cut off until the others have removed them. Only they have some settings.
 func TestRemovedNodesReturnTheirSettings(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		c := newSettingsCluster(t)
 		c.diskless = true

@@ -14,6 +14,7 @@ import (
 // Every other history ends with refunds, retries and erasures.
 // -fleets N runs N histories, and -seed N one, or the first of them.
 func TestSettingsHistories(t *testing.T) {
+	machine.Sweep(t)
 	first, count := uint64(1), uint64(machine.Seeds(2, 10, 40))
 	if *fleets != 0 {
 		count = uint64(*fleets)
@@ -41,6 +42,7 @@ func TestRareSettingsHistories(t *testing.T) {
 
 // TestSettingsWithGuests moves the seats between the faults, by replacing nodes under new names.
 func TestSettingsWithGuests(t *testing.T) {
+	machine.Sweep(t)
 	for i := range uint64(cmp.Or(*fleets, machine.Few(1, 3))) {
 		s := cmp.Or(*seed, 1) + i
 		t.Run(fmt.Sprint("seed ", s), func(t *testing.T) {

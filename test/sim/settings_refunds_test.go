@@ -8,6 +8,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // A job is the only request of its key, so a refund or an erasure leaves no usage.
@@ -87,6 +88,7 @@ func (h *history) undoJobs() {
 }
 
 func TestUndoneUsageDoesNotReturn(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		h := newHistory(newSettingsCluster(t), 1, 3)
 		h.undoJobs()

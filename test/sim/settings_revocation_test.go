@@ -8,11 +8,13 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestOutageRevivesNoAccess ends the access of a customer whom n1 has cached, and then cuts n1 off. The
 // customer stays out however n1 has learned of the change, and another one is still served.
 func TestOutageRevivesNoAccess(t *testing.T) {
+	machine.Sweep(t)
 	changes := map[string]func(t *testing.T, n *node.Node, customer string) error{
 		"revoked": func(t *testing.T, n *node.Node, customer string) error {
 			return n.SetAPIKeys(t.Context(), []policy.APIKey{{Hash: policy.HashKey(customer)}})[0].Err

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func TestBusyNodesGetFewCallsAndNoRetries(t *testing.T) {
@@ -65,6 +66,7 @@ func TestSettlementOutlastsBusyNode(t *testing.T) {
 
 // The node decides 20,000 checks a second, and never reports that it is busy.
 func TestLastingBacklogFailsOpen(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := newScriptedCluster(t, ClientConfig{}, admitsAfter(100*time.Millisecond))
 		var decided, denied [3]atomic.Int64 // by second

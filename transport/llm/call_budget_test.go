@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/provider"
 	"github.com/drossel-dev/drossel/transport/headers"
 	"github.com/drossel-dev/drossel/transport/llm"
@@ -46,6 +47,7 @@ func burst(t *testing.T, policies string, words int) (charged int64) {
 
 // A burst of long prompts stays within a limit of 20,000 tokens, however that is expressed.
 func TestBurstOfLongPrompts(t *testing.T) {
+	machine.Sweep(t)
 	for _, policies := range []string{
 		"p: {key: [model], limits: {input_tokens: 20k/day, output_tokens: 20k/day}}",
 		"p: {key: [model], limits: {price: 0.1/month}}",

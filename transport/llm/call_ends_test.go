@@ -15,12 +15,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/provider"
 	"github.com/drossel-dev/drossel/transport/llm"
 )
 
 // TestMany: 64 callers at once, some of whom hang up, are booked as the provider charges them. If answers are read on, that is exact.
 func TestMany(t *testing.T) {
+	machine.Sweep(t)
 	const estimate, callers, calls = 40, 64, 6
 	models := []string{"good", "good", "good", "good", "strict", "silent", "cut", "fails", "early", "down"}
 	for name, open := range doors {

@@ -13,6 +13,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/meter"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/test/receiver"
 	"github.com/drossel-dev/drossel/transport/llm"
 )
@@ -33,6 +34,7 @@ policies: {chat: {key: [route], limits: {price: 2000/month}, usage: {units: [pri
 
 // TestPricedAsServed checks the bill of calls that all ask for the model large.
 func TestPricedAsServed(t *testing.T) {
+	machine.Sweep(t)
 	policies, err := policy.Parse("limits.yaml", []byte(providerPrices))
 	if err != nil {
 		t.Fatal(err)

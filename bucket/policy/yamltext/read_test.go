@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/drossel-dev/drossel/bucket/policy/yamltext"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // read returns the documents of a text as people save it.
@@ -166,6 +167,7 @@ func bytesAllocatedToRead(text string) uint64 {
 // machine's load. The scanner copies the text that it looks ahead at, so looking at the rest of
 // a line for each token allocates a quadratic amount.
 func TestLongInputTakesLinearTime(t *testing.T) {
+	machine.Sweep(t)
 	const (
 		size      = 16 << 10
 		factor    = 16

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestInvalidConfigurations: what is wrong is said with its place, all of it at once.
@@ -185,6 +186,7 @@ descriptors:
 
 // TestLargeConfigurations: what would be more than a file of policies can have is an error that says so.
 func TestLargeConfigurations(t *testing.T) {
+	machine.Sweep(t)
 	text, value := "domain: edge\ndescriptors:\n", strings.Repeat("v", 4000)
 	for i := range 150 {
 		text += fmt.Sprintf("- {key: a, value: %s%d, rate_limit: {unit: day}}\n", value, i)

@@ -119,6 +119,7 @@ func TestLogSortsStably(t *testing.T) {
 // TestLogWindow: a request that was logged 65,535 lines too late finds its place, and one that came later still takes the
 // time of the one before it.
 func TestLogWindow(t *testing.T) {
+	machine.Sweep(t)
 	for lines, late := range map[int]int64{1<<16 - 1: 0, 1<<16 + 10: 1} {
 		var content strings.Builder
 		for i := range lines {
@@ -223,6 +224,7 @@ func TestLogFiles(t *testing.T) {
 
 // TestLogArranged: logs that were joined with the newest first, as cat access.log* does, are each read at their time.
 func TestLogArranged(t *testing.T) {
+	machine.Sweep(t)
 	part := func(from, lines int) string {
 		var b strings.Builder
 		for i := range lines {
@@ -270,6 +272,7 @@ func TestLogArranged(t *testing.T) {
 
 // TestLogArrangedStaysUnsorted: requests that were logged hours late, one here and one there, begin no log of their own.
 func TestLogArrangedStaysUnsorted(t *testing.T) {
+	machine.Sweep(t)
 	var content strings.Builder
 	const lines, late = 80_000, 120
 	for i := range lines {

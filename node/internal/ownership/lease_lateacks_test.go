@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func lacksAuthority(h *host) bool { return !h.m.hasAuthority(h.time()) }
@@ -25,6 +26,7 @@ func (w *world) framesPerLink() float64 {
 }
 
 func TestAcknowledgementsTravelWithHeartbeats(t *testing.T) {
+	machine.Sweep(t)
 	// Two members need each other's vote, so they acknowledge at once.
 	for n, want := range map[int]float64{2: 2, 3: 1, 4: 1, 10: 1} {
 		w := newQuietWorld(t, 1, n)
@@ -39,6 +41,7 @@ func TestAcknowledgementsTravelWithHeartbeats(t *testing.T) {
 }
 
 func TestLateAcknowledgementsWaitForTheClusterVersion(t *testing.T) {
+	machine.Sweep(t)
 	w := newQuietWorld(t, 1, 3)
 	for _, h := range w.hosts {
 		h.isUnfinalized = true
@@ -52,6 +55,7 @@ func TestLateAcknowledgementsWaitForTheClusterVersion(t *testing.T) {
 
 // TestLostFramesCostNoAuthority loses one frame on every link to or from a member, which is more than the rule covers.
 func TestLostFramesCostNoAuthority(t *testing.T) {
+	machine.Sweep(t)
 	for n := 2; n <= 5; n++ {
 		w := newQuietWorld(t, uint64(n), n)
 		for round := range 8 {
@@ -103,6 +107,7 @@ func TestVoteIsCastBeforeItsLateAcknowledgement(t *testing.T) {
 }
 
 func TestAcknowledgementsThatCannotWait(t *testing.T) {
+	machine.Sweep(t)
 	for reason, send := range map[string]func(owner, voter *host) []Envelope{
 		"a refusal": func(owner, voter *host) []Envelope {
 			taken := voter.m.claims(voter.time())[0].Partition

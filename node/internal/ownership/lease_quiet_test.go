@@ -2,6 +2,8 @@ package ownership
 
 import (
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func hasQuietLease(h *host) bool { return h.time() < h.m.lease.quietUntil }
@@ -31,6 +33,7 @@ func newQuietWorld(t *testing.T, seed uint64, n int) *world {
 }
 
 func TestQuietMembersSendOneHeartbeatASecond(t *testing.T) {
+	machine.Sweep(t)
 	w := newQuietWorld(t, 1, 5)
 	m := w.hosts[name(0)].m
 	before := m.seq
@@ -45,6 +48,7 @@ func TestQuietMembersSendOneHeartbeatASecond(t *testing.T) {
 }
 
 func TestOnlyTheFirstCrashIsSlow(t *testing.T) {
+	machine.Sweep(t)
 	for seed := range uint64(5) {
 		w := newQuietWorld(t, seed, 5)
 		w.crash(name(0))
@@ -56,6 +60,7 @@ func TestOnlyTheFirstCrashIsSlow(t *testing.T) {
 }
 
 func TestBriefLagKeepsTheQuietPeriod(t *testing.T) {
+	machine.Sweep(t)
 	w := newQuietWorld(t, 1, 5)
 	w.hosts[name(0)].cpu.reported = 40 * ms
 	w.run(w.now + 4300*ms)
@@ -66,6 +71,7 @@ func TestBriefLagKeepsTheQuietPeriod(t *testing.T) {
 }
 
 func TestEventsEndTheQuietPeriod(t *testing.T) {
+	machine.Sweep(t)
 	for event, do := range map[string]func(*world, *host){
 		"join":      func(w *world, _ *host) { w.start(name(10)) },
 		"leave":     func(w *world, h *host) { w.leave(h.id) },
@@ -84,6 +90,7 @@ func TestEventsEndTheQuietPeriod(t *testing.T) {
 }
 
 func TestOneMemberKeepsAllQuick(t *testing.T) {
+	machine.Sweep(t)
 	w := newQuietWorld(t, 1, 3)
 	w.hosts[name(0)].staysQuick = true
 	w.run(w.now + 3*calmAfter)
@@ -102,6 +109,7 @@ func TestJoinsAfterQuietPeriod(t *testing.T) {
 }
 
 func TestLateHeartbeatOfFormerMemberIsForgotten(t *testing.T) {
+	machine.Sweep(t)
 	w := newQuietWorld(t, 1, 3)
 	h := w.hosts[name(0)]
 	h.m.Receive(h.time(), "gone", &Heartbeat{Incarnation: 1, Seq: 1, State: Leaving, Digest: 1})
@@ -112,6 +120,7 @@ func TestLateHeartbeatOfFormerMemberIsForgotten(t *testing.T) {
 }
 
 func TestStepsDuringAPauseAreNoOutage(t *testing.T) {
+	machine.Sweep(t)
 	w := newQuietWorld(t, 1, 3)
 	h := w.hosts[name(0)]
 	for range 20 { // at each phase of the pause

@@ -3,12 +3,15 @@ package ownership
 import (
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestLossConfirmedByMinorityKeepsPartitions: a member that a minority has given up for lost, in a
 // cut that left it a quorum, keeps what it holds and is acknowledged by all again, so that any
 // other may leave afterwards.
 func TestLossConfirmedByMinorityKeepsPartitions(t *testing.T) {
+	machine.Sweep(t)
 	for seed := range uint64(max(someRuns(t), 10)) {
 		w := newWorld(worldConfig{
 			seed: seed, partitions: 8, capacity: 50, rate: 50, load: 2, least: ms / 5, most: 2 * ms, drift: 0.01, unreachable: "deny",
@@ -110,6 +113,7 @@ func TestRenewalWaitsForFrozenTransfer(t *testing.T) {
 // that some have known, or have confirmed lost. It is none of those again, and does not climb to
 // them step by step.
 func TestIncarnationRisesAfterClockStepsBack(t *testing.T) {
+	machine.Sweep(t)
 	for _, c := range []struct {
 		restarts int
 		lost     bool // for one of the others

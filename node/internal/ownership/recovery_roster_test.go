@@ -128,6 +128,7 @@ func TestNodeThatLeftRestartsAsNew(t *testing.T) {
 // TestFormerMemberJoinsNewCluster: who was down when all others left, and meets a cluster that some
 // of them have founded since, joins that, and it goes on deciding meanwhile.
 func TestFormerMemberJoinsNewCluster(t *testing.T) {
+	machine.Sweep(t)
 	w := nursery(4)
 	w.cfg.forget = 60 * sec
 	together(t, w, nodes[:7]...)
@@ -155,6 +156,7 @@ func TestFormerMemberJoinsNewCluster(t *testing.T) {
 // TestRestartWhileSurvivorHasAuthority: one that lives on is cut off at the moment when all others
 // end, and still has authority when they are back.
 func TestRestartWhileSurvivorHasAuthority(t *testing.T) {
+	machine.Sweep(t)
 	for seed := range uint64(10) {
 		w := nursery(seed)
 		w.cfg.disk = true
@@ -194,6 +196,7 @@ func TestNewNodeDoesNotFoundWithFormerMember(t *testing.T) {
 
 // TestFullRestartWithMemberCutOff: one is cut off from the others just as all come back.
 func TestFullRestartWithMemberCutOff(t *testing.T) {
+	machine.Sweep(t)
 	for at := 100 * ms; at <= 2*sec; at += 190 * ms {
 		w := nursery(uint64(at))
 		w.cfg.disk = true
@@ -220,6 +223,7 @@ func TestFullRestartWithMemberCutOff(t *testing.T) {
 
 // TestFirstResumedMemberCrashes crashes the member that resumes first, permanently and soon afterwards.
 func TestFirstResumedMemberCrashes(t *testing.T) {
+	machine.Sweep(t)
 	for seed := range uint64(10) {
 		w := nursery(seed)
 		w.cfg.disk, w.cfg.forget = true, 3*sec
@@ -245,6 +249,7 @@ func TestFirstResumedMemberCrashes(t *testing.T) {
 // others, and waits for them when it is back; so does the first node, which knows no other seeds
 // than itself.
 func TestLeaveWhileCutOffKeepsMembership(t *testing.T) {
+	machine.Sweep(t)
 	for n := 1; n <= 2; n++ {
 		w := nursery(uint64(n))
 		w.cfg.disk, w.cfg.forget = true, 3600*sec
@@ -286,6 +291,7 @@ func TestLastMemberRestartsAlone(t *testing.T) {
 // TestRollingRestartWithDeadMember restarts two of three members in turn, while the third is
 // permanently gone. The leaving member must have it removed, or the last one would have no quorum.
 func TestRollingRestartWithDeadMember(t *testing.T) {
+	machine.Sweep(t)
 	for seed := range uint64(10) {
 		w := nursery(seed)
 		w.cfg.forget = 3600 * sec
@@ -313,6 +319,7 @@ func TestRollingRestartWithDeadMember(t *testing.T) {
 // others have ended and are back, does not go on with what it had: they have taken that over, and
 // decided with it since.
 func TestConfirmedLossSurvivesRestart(t *testing.T) {
+	machine.Sweep(t)
 	for seed := range uint64(5) {
 		w := nursery(seed)
 		together(t, w, nodes[:3]...)

@@ -3,6 +3,8 @@ package ownership
 import (
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // newBusyWorld returns n settled members, for which each message takes some time.
@@ -31,6 +33,7 @@ func (w *world) staysSettled(d time.Duration) bool {
 }
 
 func TestBusyMembersKeepDeciding(t *testing.T) {
+	machine.Sweep(t)
 	for _, lag := range []time.Duration{300 * ms, 2 * sec} {
 		w := newBusyWorld(3, ms/10)
 		w.setLag(lag)
@@ -73,6 +76,7 @@ func TestJoinsAfterSpike(t *testing.T) {
 }
 
 func TestBriefOutageCostsNoPartition(t *testing.T) {
+	machine.Sweep(t)
 	w := newBusyWorld(12, ms/2)
 	for i, a := range w.ids {
 		for _, b := range w.ids[:i] {
@@ -108,6 +112,7 @@ func TestQuestionsBackOff(t *testing.T) {
 }
 
 func TestSlowMemberYields(t *testing.T) {
+	machine.Sweep(t)
 	w := newBusyWorld(3, ms/10)
 	slow := w.hosts[name(0)]
 	share := slow.m.Holdings()
@@ -128,6 +133,7 @@ func TestSlowMemberYields(t *testing.T) {
 }
 
 func TestBusyMembersAreReplaced(t *testing.T) {
+	machine.Sweep(t)
 	w := newBusyWorld(3, ms/10)
 	for i := range 3 {
 		w.setLag(500 * ms)

@@ -23,7 +23,7 @@ func TestPartialCutHistories(t *testing.T) { playHistories(t, playPartialCuts) }
 func TestQuietHistories(t *testing.T) { playHistories(t, playQuietHistory) }
 
 func playHistories(t *testing.T, play func(*world, *rand.Rand)) {
-	for i := range uint64(cmp.Or(*runsFlag, machine.Seeds(3, 10, 1000))) {
+	for i := range uint64(cmp.Or(*runsFlag, machine.Trim(1, machine.Seeds(3, 10, 1000)))) {
 		cfg := flagged(*seedFlag + i)
 		cfg.load = 0
 		cfg.tracing = *traceFlag

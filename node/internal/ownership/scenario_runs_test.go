@@ -42,7 +42,13 @@ func flagged(seed uint64) worldConfig {
 //
 //	go test -run TestScenarios -v -ownership.scenario "owner alone" -ownership.seed 17 -ownership.trace
 func TestScenarios(t *testing.T) {
-	for _, s := range scenarios {
+	played := scenarios
+	if machine.Brief() && *scenarioFlag == "" {
+		played = []scenario{
+			plannedScenarios[0], lostScenarios[0], cutScenarios[0], changeScenarios[0], diskScenarios[0], healScenarios[0],
+		}
+	}
+	for _, s := range played {
 		if !strings.Contains(s.name, *scenarioFlag) {
 			continue
 		}
@@ -123,6 +129,7 @@ func quantile(ds []time.Duration, q float64) time.Duration {
 
 // TestSameSeedSameRun holds the machines to what their messages and clocks say: nothing else decides.
 func TestSameSeedSameRun(t *testing.T) {
+	machine.Sweep(t)
 	oneIn := machine.Some(t, 8, 8, 1)
 	for i, s := range scenarios {
 		if i%oneIn != 0 {

@@ -3,6 +3,8 @@ package ownership
 import (
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestDeafMemberLosesPartitions: a member whom all hear and who hears nobody can't decide, so
@@ -58,6 +60,7 @@ func TestDeafSurvivorsAcknowledgeEachOther(t *testing.T) {
 
 // A deaf owner keeps renewing its lease until it notices, so its takeover is later than after a crash.
 func TestDeafOwnerTakeoverTime(t *testing.T) {
+	machine.Sweep(t)
 	for isQuiet, bound := range map[bool]time.Duration{false: 2 * sec, true: 6 * sec} {
 		for seed := range uint64(2) {
 			w := newQuietWorld(t, seed, 3+2*int(seed))

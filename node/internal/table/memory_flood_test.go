@@ -12,6 +12,7 @@ import (
 // TestFloodKeepsKeysInUse: new keys come until there is no memory for more, and go on coming. Keys that are in use are decided all the time, though
 // their buckets are full whenever a sweep comes by, and what is exhausted stays so.
 func TestFloodKeepsKeysInUse(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	for name, flooded := range map[string]bucket.Limit{
 		"slow limit": {Count: 1, Per: time.Hour, Burst: 10}, "quick limit": {Count: 100, Per: time.Second, Burst: 10},

@@ -6,10 +6,12 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/booking"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // TestReconcile: a reservation counts once, whichever of its steps each side has seen.
 func TestReconcile(t *testing.T) {
+	machine.Sweep(t)
 	const (
 		count   = 2*operationsPerPiece + 1
 		earlier = 1000 * count // so that a double refund shows

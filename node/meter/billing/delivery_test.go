@@ -22,6 +22,7 @@ import (
 
 	"github.com/drossel-dev/drossel/node/meter"
 	"github.com/drossel-dev/drossel/node/meter/billing"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 var formats = []billing.Format{billing.CloudEvents, billing.Lago, billing.Stripe}
@@ -188,6 +189,7 @@ func eachFormat(t *testing.T, name string, test func(*testing.T, billing.Format)
 
 // TestThreeNodesWithinStripesLimits has nodes flush at the same instants, for the same customers.
 func TestThreeNodesWithinStripesLimits(t *testing.T) {
+	machine.Sweep(t)
 	for _, c := range []struct{ customers, burst int }{{1, 25}, {40, 25}, {150, 25}, {40, 1}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -279,6 +281,7 @@ func TestNodesBackOffApart(t *testing.T) {
 }
 
 func TestBadEventsBlockNoOthers(t *testing.T) {
+	machine.Sweep(t)
 	for _, status := range []int{422, 500} {
 		eachFormat(t, fmt.Sprint(status), func(t *testing.T, format billing.Format) {
 			to, dir := &mock{reject: ifBad(status)}, t.TempDir()
@@ -317,6 +320,7 @@ func TestGoodEventAmongManyBadOnes(t *testing.T) {
 }
 
 func TestReceiverThatRejectsEverything(t *testing.T) {
+	machine.Sweep(t)
 	for _, status := range []int{400, 403, 404} {
 		eachFormat(t, fmt.Sprint(status), func(t *testing.T, format billing.Format) {
 			to := new(mock)

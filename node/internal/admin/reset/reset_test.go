@@ -14,6 +14,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
 	"github.com/drossel-dev/drossel/node/internal/engine"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // withoutOwner returns the Resetter of a node whose unreachable peer n2 owns all keys.
@@ -45,6 +46,7 @@ func withoutOwner(t *testing.T) *Resetter {
 }
 
 func TestUnreachableOwner(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		r := withoutOwner(t)
 		// The keys need several calls, which share one timeout.

@@ -12,6 +12,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/table"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/peer/protocol"
 )
 
@@ -60,6 +61,7 @@ func (n *node) wantAllStored(t *testing.T) {
 }
 
 func TestRestoreWaitsWhileItProgresses(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		nodes := newCluster(t, "a", "b")
 		a, b := nodes[0], nodes[1]
@@ -79,6 +81,7 @@ func TestRestoreWaitsWhileItProgresses(t *testing.T) {
 }
 
 func TestOfferResumesAfterTimeout(t *testing.T) {
+	machine.Sweep(t)
 	synctest.Test(t, func(t *testing.T) {
 		nodes := newCluster(t, "a", "b")
 		nodes[1].fillDisk()

@@ -200,6 +200,7 @@ func (r *run) hasMadeAtLeast(other [moveKinds]int) bool {
 }
 
 func TestAllInterleavings(t *testing.T) {
+	machine.Sweep(t)
 	machine.SkipRace(t)
 	t.Run("one", func(t *testing.T) {
 		explore(t, 1, [moveKinds]int{checks: 2, reports: 2, takes: machine.Few(1, 2), pauses: 1})
