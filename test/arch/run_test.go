@@ -113,8 +113,11 @@ func TestRunFullExtendsPlain(t *testing.T) {
 			t.Fatalf("exit status %d:\n%s", r.status, r.output)
 		}
 	}
-	if !slices.Contains(plain.commands, "go test -vet=off ./... mode=") {
+	if !slices.Equal(plain.tested("mode="), []string{"..."}) {
 		t.Errorf("the short tests of all packages did not run: %q", plain.commands)
+	}
+	if !slices.Contains(full.commands, "go vet ./...") {
+		t.Errorf("--full did not run vet: %q", full.commands)
 	}
 	runs := make(map[string]int)
 	for _, name := range full.tested("-vet=off") {
@@ -158,8 +161,8 @@ func TestRunFullExtendsPlain(t *testing.T) {
 func TestRunReportsFailedStage(t *testing.T) {
 	const stages = "static,long,race,linters,e2e"
 	for failure, stage := range map[string]string{
-		"go vet": "static", "ruff check": "linters", "./transport/peer": "race", "./test/model": "long",
-		"./bucket/lease": "long", "-cpu 1 ./test/sim": "race", "-parallel": "e2e",
+		"gofmt": "static", "go vet": "linters", "ruff check": "linters", "./transport/peer": "race",
+		"./test/model": "long", "./bucket/lease": "long", "-cpu 1 ./test/sim": "race", "-parallel": "e2e",
 	} {
 		t.Run(failure, func(t *testing.T) {
 			t.Parallel()

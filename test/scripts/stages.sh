@@ -50,29 +50,34 @@ check_packages() {
 }
 
 stage_static() {
-	relax_gc
 	step "formatting"
 	git ls-files -co --exclude-standard '*.go' | check_formatting
-
-	step "vet"
-	go vet ./... # test/arch type-checks the code for other systems
 }
 
-# The plain command uses Go's default flags, so that it shares the build cache with every other go command.
+# The product is compiled with Go's default flags, so that it shares the build cache with every other go command.
 stage_unit() {
 	relax_gc
 	step "go test ./..."
-	local later=''
+	# Compilers and linkers end within seconds, so they need not collect garbage. This does not affect the cache.
+	local flags=(-toolexec 'env GOGC=off GOMEMLIMIT=1GiB') later='' name
+	# Without inlining and debug information, these large suites compile a third faster. Nothing imports them.
+	for name in adapters cpuquota e2e model sim; do flags+=("-gcflags=./test/$name=-l -dwarf=false"); done
+	# Many tests wait for a real clock, and would leave one of few cores idle.
+	if [ "$(getconf _NPROCESSORS_ONLN)" -lt 4 ]; then flags+=(-p 4); fi
 	if contains "$stages" long; then later="$deferrable $(long_packages)"; fi
 	if contains "$stages" e2e; then later="$later ./test/e2e"; fi
 	if [ -z "$later" ]; then
-		tests ./...
+		tests "${flags[@]}" ./...
 	else # those stages run the short tests of their packages too
-		tests $(directories ./... | except $later)
+		tests "${flags[@]}" $(directories ./... | except $later)
 	fi
 }
 
 stage_linters() {
+	# The plain command omits vet, whose first run analyzes every dependency.
+	step "vet"
+	(relax_gc && go vet ./...) || record_failure # test/arch type-checks the code for other systems
+
 	step "staticcheck"
 	(relax_gc && GOMEMLIMIT=3GiB go run $staticcheck ./...) || record_failure
 

@@ -157,7 +157,7 @@ summary() {
 	elif [ "$status" = 0 ]; then
 		printf '\n== passed after %d s\n' "$SECONDS"
 		[ -n "$mode" ] ||
-			echo "test/run --full adds linters, the race detector, long tests and more real processes."
+			echo "test/run --full adds vet, linters, the race detector, long tests and more real processes."
 	fi
 	rm -rf "$temp"
 	exit "$status"
