@@ -4,13 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"maps"
 	"slices"
 	"time"
 	"unicode/utf8"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -20,37 +18,6 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 	"github.com/drossel-dev/drossel/transport/internal/sleep"
 )
-
-// RegisterResetter registers the Resetter service for r on s. log is as for Register.
-func RegisterResetter(s grpc.ServiceRegistrar, r door.Resetter, log *slog.Logger) {
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
-	drosselv1.RegisterResetterServer(s, &resetServer{resetter: r, common: server{log: log}})
-}
-
-type resetServer struct {
-	drosselv1.UnimplementedResetterServer
-	resetter door.Resetter
-	common   server // converts and logs errors
-}
-
-// Reset implements drosselv1.ResetterServer.
-func (s *resetServer) Reset(ctx context.Context, in *drosselv1.ResetRequest) (*drosselv1.ResetResponse, error) {
-	req, err := requestFromProto(&drosselv1.CheckRequest{
-		Policy: in.GetPolicy(), Key: in.GetKey(), Parts: in.GetParts(), Attributes: in.GetAttributes(),
-	})
-	if err != nil {
-		return nil, s.common.status(ctx, err)
-	}
-	res, err := s.resetter.Reset(ctx, policy.ResetRequest{
-		Policy: req.Policy, Parts: req.Parts, Attributes: req.Attributes, Name: in.GetName(), Inline: in.GetInline(),
-	})
-	if err != nil {
-		return nil, s.common.status(ctx, err)
-	}
-	return &drosselv1.ResetResponse{Cleared: res.Cleared}, nil
-}
 
 const (
 	// resetTimeout exceeds the time for which a node waits for an unreachable owner.
@@ -175,35 +142,6 @@ func keyValues(req *policy.Request) []string {
 		values = append(values, req.Key)
 	}
 	return values
-}
-
-// RegisterPauser registers the Pauser service for p on s. log is as for Register.
-func RegisterPauser(s grpc.ServiceRegistrar, p door.Pauser, log *slog.Logger) {
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
-	drosselv1.RegisterPauserServer(s, &pauseServer{pauser: p, common: server{log: log}})
-}
-
-type pauseServer struct {
-	drosselv1.UnimplementedPauserServer
-	pauser door.Pauser
-	common server // converts and logs errors
-}
-
-// Pause implements drosselv1.PauserServer.
-func (s *pauseServer) Pause(ctx context.Context, in *drosselv1.PauseRequest) (*drosselv1.PauseResponse, error) {
-	req, err := requestFromProto(&drosselv1.CheckRequest{
-		Policy: in.GetPolicy(), Key: in.GetKey(), Parts: in.GetParts(), Attributes: in.GetAttributes(), Limit: in.GetLimit(),
-	})
-	if err != nil {
-		return nil, s.common.status(ctx, err)
-	}
-	left, err := s.pauser.Pause(ctx, req, in.GetDuration().AsDuration())
-	if err != nil {
-		return nil, s.common.status(ctx, err)
-	}
-	return &drosselv1.PauseResponse{PausedFor: durationpb.New(left)}, nil
 }
 
 // Pause has all nodes deny a key for d, like a node's Pause, and returns the rest of its pause. The Fallback
