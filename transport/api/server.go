@@ -43,15 +43,27 @@ func Register(s grpc.ServiceRegistrar, lim Limiter, log *slog.Logger) {
 	RegisterLending(s, lim, nil, log)
 }
 
+// A server implements all services. Each function that registers one sets the fields that it needs.
 type server struct {
 	drosselv1.UnimplementedRateLimiterServer
+	drosselv1.UnimplementedReservationsServer
+	drosselv1.UnimplementedLimitsStoreServer
+	drosselv1.UnimplementedLimitsListServer
+	drosselv1.UnimplementedResetterServer
+	drosselv1.UnimplementedPauserServer
+
+	reservations door.Reservations
+	store        LimitsStore
+	resetter     door.Resetter
+	pauser       door.Pauser
+
 	lim     Limiter
 	lender  lending.Lender // nil if leases are disabled
 	name    string         // the lender's node name
 	queues  door.Queues
 	keyless undecided.Announcer
 	backend backend.Capabilities
-	log     *slog.Logger
+	log     *slog.Logger // may be nil
 }
 
 // Check implements drosselv1.RateLimiterServer.
@@ -122,7 +134,7 @@ func (s *server) CheckBatch(
 		}
 		out[indexes[i]] = decisionResult(r.Decision)
 	}
-	if len(internalErrs) > 0 { // log once per batch, however many checks failed
+	if len(internalErrs) > 0 && s.log != nil { // log once per batch, however many checks failed
 		s.log.ErrorContext(ctx, "checks failed; "+internalErrorAdvice, "items", len(internalErrs), "first", internalErrs[0])
 	}
 	readsRoute, readsIP := s.backend.ReadsAttributes()
@@ -158,19 +170,30 @@ func (s *server) decide(ctx context.Context, reqs []policy.Request) []policy.Res
 // internalErrorAdvice ends the log message about an internal error.
 const internalErrorAdvice = "internal error on this node: run drossel doctor, and report a bug if it finds nothing"
 
-// status converts err to a gRPC status error, and logs it if it is an internal error.
+// status converts err to a gRPC status error, and logs it if it is an internal error. It returns nil for nil.
+// gRPC does not send the response beside an error.
 func (s *server) status(ctx context.Context, err error) error {
-	if door.Code(err) == codes.Internal {
-		s.log.ErrorContext(ctx, "check failed; "+internalErrorAdvice, "err", err)
+	if err == nil {
+		return nil
 	}
+	s.logInternal(ctx, "check", err)
 	return door.Status(err)
+}
+
+func (s *server) logInternal(ctx context.Context, what string, err error) {
+	if door.Code(err) == codes.Internal && s.log != nil {
+		s.log.ErrorContext(ctx, what+" failed; "+internalErrorAdvice, "err", err)
+	}
 }
 
 // errorResult returns the result of a batch item that failed with err.
 func errorResult(err error) *drosselv1.Result {
+	return &drosselv1.Result{Result: &drosselv1.Result_Error{Error: errorToProto(err)}}
+}
+
+func errorToProto(err error) *drosselv1.Error {
 	c := door.Code(err)
-	e := &drosselv1.Error{Code: int32(c), Message: door.Message(c, err), Reason: door.Reason(err)}
-	return &drosselv1.Result{Result: &drosselv1.Result_Error{Error: e}}
+	return &drosselv1.Error{Code: int32(c), Message: door.Message(c, err), Reason: door.Reason(err)}
 }
 
 const (

@@ -25,30 +25,18 @@ type LimitsStore interface {
 	SetLimits(ctx context.Context, keys []policy.KeyLimits) []policy.KeyResult
 	// Limits returns the key with its override in the Text field.
 	Limits(ctx context.Context, key policy.KeyLimits) (policy.KeyLimits, policy.KeyResult, error)
+	// ListLimits returns one page of the keys that have overrides.
+	ListLimits(ctx context.Context, q policy.KeyQuery) (policy.KeyPage, error)
 }
 
-// RegisterLimits registers the LimitsStore service on s, and LimitsList too if store is a
-// LimitsLister. log is as for Register.
+// RegisterLimits registers the services LimitsStore and LimitsList on s. log is as for Register.
 func RegisterLimits(s grpc.ServiceRegistrar, store LimitsStore, log *slog.Logger) {
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
-	drosselv1.RegisterLimitsStoreServer(s, &limitsServer{store: store, common: server{log: log}})
-	if lister, ok := store.(LimitsLister); ok {
-		drosselv1.RegisterLimitsListServer(s, &listServer{lister: lister, common: server{log: log}})
-	}
-}
-
-type limitsServer struct {
-	drosselv1.UnimplementedLimitsStoreServer
-	store  LimitsStore
-	common server // converts and logs errors
+	drosselv1.RegisterLimitsStoreServer(s, &server{store: store, log: log})
+	drosselv1.RegisterLimitsListServer(s, &server{store: store, log: log})
 }
 
 // SetLimits implements drosselv1.LimitsStoreServer.
-func (s *limitsServer) SetLimits(
-	ctx context.Context, in *drosselv1.SetLimitsRequest,
-) (*drosselv1.SetLimitsResponse, error) {
+func (s *server) SetLimits(ctx context.Context, in *drosselv1.SetLimitsRequest) (*drosselv1.SetLimitsResponse, error) {
 	if n := len(in.GetKeys()); n > maxBatch {
 		return nil, status.Errorf(codes.InvalidArgument, "%d keys in one call, want at most %d: send several calls",
 			n, maxBatch)
@@ -62,13 +50,8 @@ func (s *limitsServer) SetLimits(
 	for _, r := range s.store.SetLimits(ctx, keys) {
 		result := &drosselv1.KeyResult{}
 		if r.Err != nil {
-			c := door.Code(r.Err)
-			if c == codes.Internal {
-				s.common.log.ErrorContext(ctx, "setting an override failed; "+internalErrorAdvice, "err", r.Err)
-			}
-			result.Result = &drosselv1.KeyResult_Error{
-				Error: &drosselv1.Error{Code: int32(c), Message: door.Message(c, r.Err), Reason: door.Reason(r.Err)},
-			}
+			s.logInternal(ctx, "setting an override", r.Err)
+			result.Result = &drosselv1.KeyResult_Error{Error: errorToProto(r.Err)}
 		} else {
 			result.Result = &drosselv1.KeyResult_Stored{
 				Stored: &drosselv1.Stored{
@@ -83,13 +66,11 @@ func (s *limitsServer) SetLimits(
 }
 
 // GetLimits implements drosselv1.LimitsStoreServer.
-func (s *limitsServer) GetLimits(
-	ctx context.Context, in *drosselv1.GetLimitsRequest,
-) (*drosselv1.GetLimitsResponse, error) {
+func (s *server) GetLimits(ctx context.Context, in *drosselv1.GetLimitsRequest) (*drosselv1.GetLimitsResponse, error) {
 	k, result, err := s.store.Limits(ctx, keyFromProto(in.GetKey()))
 	switch {
 	case err != nil:
-		return nil, s.common.status(ctx, err)
+		return nil, s.status(ctx, err)
 	case k.Text == "":
 		return nil, door.Status(fmt.Errorf("%w: the limits of policy %s apply", door.ErrNoOverride, k.Policy))
 	}
@@ -104,34 +85,16 @@ func keyFromProto(k *drosselv1.LimitsKey) policy.KeyLimits {
 	return out
 }
 
-// A LimitsLister is a LimitsStore that can list its overrides. RegisterLimits registers the
-// LimitsList service for such a store.
-type LimitsLister interface {
-	// ListLimits returns one page of the keys that have overrides.
-	ListLimits(ctx context.Context, q policy.KeyQuery) (policy.KeyPage, error)
-}
-
-type listServer struct {
-	drosselv1.UnimplementedLimitsListServer
-	lister LimitsLister
-	common server // converts and logs errors
-}
-
 // ListLimits implements drosselv1.LimitsListServer.
-func (s *listServer) ListLimits(
-	ctx context.Context, in *drosselv1.ListLimitsRequest,
-) (*drosselv1.ListLimitsResponse, error) {
-	page, err := s.lister.ListLimits(ctx, policy.KeyQuery{
+func (s *server) ListLimits(ctx context.Context, in *drosselv1.ListLimitsRequest) (*drosselv1.ListLimitsResponse, error) {
+	page, err := s.store.ListLimits(ctx, policy.KeyQuery{
 		Policy: in.GetPolicy(), Prefix: string(in.GetPrefix()), After: in.GetAfter(), Most: int(in.GetMost()),
 	})
-	if err != nil {
-		return nil, s.common.status(ctx, err)
-	}
 	out := &drosselv1.ListLimitsResponse{Next: page.Next, Unnamed: int64(page.Unnamed)}
 	for i := range page.Keys {
 		out.Keys = append(out.Keys, listedKeyToProto(&page.Keys[i]))
 	}
-	return out, nil
+	return out, s.status(ctx, err)
 }
 
 func listedKeyToProto(k *policy.ListedKey) *drosselv1.ListedKey {
@@ -147,60 +110,36 @@ func listedKeyToProto(k *policy.ListedKey) *drosselv1.ListedKey {
 
 // RegisterResetter registers the Resetter service for r on s. log is as for Register.
 func RegisterResetter(s grpc.ServiceRegistrar, r door.Resetter, log *slog.Logger) {
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
-	drosselv1.RegisterResetterServer(s, &resetServer{resetter: r, common: server{log: log}})
-}
-
-type resetServer struct {
-	drosselv1.UnimplementedResetterServer
-	resetter door.Resetter
-	common   server // converts and logs errors
+	drosselv1.RegisterResetterServer(s, &server{resetter: r, log: log})
 }
 
 // Reset implements drosselv1.ResetterServer.
-func (s *resetServer) Reset(ctx context.Context, in *drosselv1.ResetRequest) (*drosselv1.ResetResponse, error) {
+func (s *server) Reset(ctx context.Context, in *drosselv1.ResetRequest) (*drosselv1.ResetResponse, error) {
 	req, err := requestFromProto(&drosselv1.CheckRequest{
 		Policy: in.GetPolicy(), Key: in.GetKey(), Parts: in.GetParts(), Attributes: in.GetAttributes(),
 	})
 	if err != nil {
-		return nil, s.common.status(ctx, err)
+		return nil, s.status(ctx, err)
 	}
 	res, err := s.resetter.Reset(ctx, policy.ResetRequest{
 		Policy: req.Policy, Parts: req.Parts, Attributes: req.Attributes, Name: in.GetName(), Inline: in.GetInline(),
 	})
-	if err != nil {
-		return nil, s.common.status(ctx, err)
-	}
-	return &drosselv1.ResetResponse{Cleared: res.Cleared}, nil
+	return &drosselv1.ResetResponse{Cleared: res.Cleared}, s.status(ctx, err)
 }
 
 // RegisterPauser registers the Pauser service for p on s. log is as for Register.
 func RegisterPauser(s grpc.ServiceRegistrar, p door.Pauser, log *slog.Logger) {
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
-	drosselv1.RegisterPauserServer(s, &pauseServer{pauser: p, common: server{log: log}})
-}
-
-type pauseServer struct {
-	drosselv1.UnimplementedPauserServer
-	pauser door.Pauser
-	common server // converts and logs errors
+	drosselv1.RegisterPauserServer(s, &server{pauser: p, log: log})
 }
 
 // Pause implements drosselv1.PauserServer.
-func (s *pauseServer) Pause(ctx context.Context, in *drosselv1.PauseRequest) (*drosselv1.PauseResponse, error) {
+func (s *server) Pause(ctx context.Context, in *drosselv1.PauseRequest) (*drosselv1.PauseResponse, error) {
 	req, err := requestFromProto(&drosselv1.CheckRequest{
 		Policy: in.GetPolicy(), Key: in.GetKey(), Parts: in.GetParts(), Attributes: in.GetAttributes(), Limit: in.GetLimit(),
 	})
 	if err != nil {
-		return nil, s.common.status(ctx, err)
+		return nil, s.status(ctx, err)
 	}
 	left, err := s.pauser.Pause(ctx, req, in.GetDuration().AsDuration())
-	if err != nil {
-		return nil, s.common.status(ctx, err)
-	}
-	return &drosselv1.PauseResponse{PausedFor: durationpb.New(left)}, nil
+	return &drosselv1.PauseResponse{PausedFor: durationpb.New(left)}, s.status(ctx, err)
 }

@@ -22,9 +22,6 @@ import (
 // nil to disable both features. lim sees neither the checks that a client decides locally nor those
 // that lender decides together with a lease request.
 func RegisterLending(s grpc.ServiceRegistrar, lim Limiter, lender lending.Lender, log *slog.Logger) {
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
 	srv := &server{lim: lim, lender: lender, log: log, queues: door.QueuesOf(lim), backend: backend.Of(lim)}
 	if lender != nil {
 		srv.name = door.Text(lender.Name())

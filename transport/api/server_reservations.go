@@ -16,57 +16,44 @@ import (
 
 // RegisterReservations registers the Reservations service on s. log is as for Register.
 func RegisterReservations(s grpc.ServiceRegistrar, r door.Reservations, log *slog.Logger) {
-	if log == nil {
-		log = slog.New(slog.DiscardHandler)
-	}
-	srv := &reservationsServer{impl: r, common: server{log: log, queues: door.QueuesOf(r), backend: backend.Of(r)}}
+	srv := &server{reservations: r, log: log, queues: door.QueuesOf(r), backend: backend.Of(r)}
 	drosselv1.RegisterReservationsServer(door.AnyText(s), srv)
 }
 
-type reservationsServer struct {
-	drosselv1.UnimplementedReservationsServer
-	impl   door.Reservations
-	common server
-}
-
 // Reserve implements drosselv1.ReservationsServer.
-func (s *reservationsServer) Reserve(
-	ctx context.Context, in *drosselv1.ReserveRequest,
-) (*drosselv1.Reservation, error) {
+func (s *server) Reserve(ctx context.Context, in *drosselv1.ReserveRequest) (*drosselv1.Reservation, error) {
 	req, err := reserveRequestFromProto(in)
 	if err != nil {
-		return nil, s.common.status(ctx, err)
+		return nil, s.status(ctx, err)
 	}
 	if in.GetDeferWaits() {
-		if deferred := s.common.deferWait(&req.Request); deferred != nil {
+		if deferred := s.deferWait(&req.Request); deferred != nil {
 			return &drosselv1.Reservation{Deferred: deferred}, nil
 		}
 	}
-	r, err := s.impl.Reserve(ctx, req)
-	out, err := respond(ctx, s, r, err, reservationToProto)
-	if err == nil {
-		out.Keyless = s.common.keyless.Pattern(s.common.backend.Policies())
-	}
-	return out, err
+	r, err := s.reservations.Reserve(ctx, req)
+	out := reservationToProto(r)
+	out.Keyless = s.keyless.Pattern(s.backend.Policies())
+	return out, s.status(ctx, err)
 }
 
 // Begin implements drosselv1.ReservationsServer.
-func (s *reservationsServer) Begin(ctx context.Context, in *drosselv1.BeginRequest) (*drosselv1.Reservation, error) {
+func (s *server) Begin(ctx context.Context, in *drosselv1.BeginRequest) (*drosselv1.Reservation, error) {
 	if in.GetEstablished() {
 		ctx = policy.AsEstablished(ctx)
 	}
-	r, err := s.impl.Begin(ctx, in.GetId())
-	return respond(ctx, s, r, err, reservationToProto)
+	r, err := s.reservations.Begin(ctx, in.GetId())
+	return reservationToProto(r), s.status(ctx, err)
 }
 
 // Extend implements drosselv1.ReservationsServer.
-func (s *reservationsServer) Extend(ctx context.Context, in *drosselv1.ExtendRequest) (*drosselv1.Reservation, error) {
-	r, err := s.impl.Extend(ctx, in.GetId(), in.GetCosts())
-	return respond(ctx, s, r, err, reservationToProto)
+func (s *server) Extend(ctx context.Context, in *drosselv1.ExtendRequest) (*drosselv1.Reservation, error) {
+	r, err := s.reservations.Extend(ctx, in.GetId(), in.GetCosts())
+	return reservationToProto(r), s.status(ctx, err)
 }
 
 // Settle implements drosselv1.ReservationsServer.
-func (s *reservationsServer) Settle(ctx context.Context, in *drosselv1.SettleRequest) (*drosselv1.Settlement, error) {
+func (s *server) Settle(ctx context.Context, in *drosselv1.SettleRequest) (*drosselv1.Settlement, error) {
 	if in.GetEstimated() {
 		ctx = policy.AsEstimate(ctx)
 	}
@@ -74,21 +61,14 @@ func (s *reservationsServer) Settle(ctx context.Context, in *drosselv1.SettleReq
 	if served := in.GetServed(); served != nil {
 		ctx = policy.WithServed(ctx, *servedFromProto(served))
 	}
-	r, err := s.impl.Settle(ctx, in.GetId(), in.GetUsed())
-	return respond(ctx, s, r, err, func(r policy.Settlement) *drosselv1.Settlement {
-		return &drosselv1.Settlement{Used: r.Used, Estimated: r.Estimated, Repeated: r.Repeated}
-	})
+	r, err := s.reservations.Settle(ctx, in.GetId(), in.GetUsed())
+	return &drosselv1.Settlement{Used: r.Used, Estimated: r.Estimated, Repeated: r.Repeated}, s.status(ctx, err)
 }
 
 // Cancel implements drosselv1.ReservationsServer.
-func (s *reservationsServer) Cancel(
-	ctx context.Context, in *drosselv1.CancelRequest,
-) (*drosselv1.CancelResponse, error) {
+func (s *server) Cancel(ctx context.Context, in *drosselv1.CancelRequest) (*drosselv1.CancelResponse, error) {
 	ctx = withOutcome(ctx, in.GetFailed(), in.GetAbandoned())
-	err := s.impl.Cancel(ctx, in.GetId())
-	return respond(ctx, s, struct{}{}, err, func(struct{}) *drosselv1.CancelResponse {
-		return new(drosselv1.CancelResponse)
-	})
+	return new(drosselv1.CancelResponse), s.status(ctx, s.reservations.Cancel(ctx, in.GetId()))
 }
 
 // withOutcome returns a context that carries the outcome of the backend call.
@@ -100,17 +80,6 @@ func withOutcome(ctx context.Context, failed, abandoned bool) context.Context {
 		return policy.WithFailure(ctx)
 	}
 	return ctx
-}
-
-// respond returns the status error for err if it is non-nil, and otherwise converts answer with
-// toProto.
-func respond[T, M any](
-	ctx context.Context, s *reservationsServer, answer T, err error, toProto func(T) *M,
-) (*M, error) {
-	if err != nil {
-		return nil, s.common.status(ctx, err)
-	}
-	return toProto(answer), nil
 }
 
 // reserveRequestFromProto converts and validates a reserve request. The error wraps
