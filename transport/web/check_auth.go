@@ -68,7 +68,6 @@ const doubtAdvice = "the gateway's requests come through a proxy that is not tru
 type authHandler struct {
 	*server
 	cfg    AuthConfig
-	ready  func() error // Config.Ready
 	reader *attributeReader
 	queues door.Queues
 
@@ -76,7 +75,7 @@ type authHandler struct {
 	unknownPolicies, openGateways, doubts atomic.Uint64
 }
 
-func newAuthHandler(s *server, cfg AuthConfig, ready func() error) *authHandler {
+func newAuthHandler(s *server, cfg AuthConfig) *authHandler {
 	if err := headers.Validate(cfg.Headers); err != nil {
 		panic(fmt.Errorf("web: AuthConfig.Headers: %w", err))
 	}
@@ -90,7 +89,7 @@ func newAuthHandler(s *server, cfg AuthConfig, ready func() error) *authHandler 
 		cfg.Limiter = s.limiter
 	}
 	cfg.backend = backend.Of(cfg.Limiter)
-	return &authHandler{server: s, cfg: cfg, ready: ready, reader: newAttributeReader(&cfg, s.log), queues: door.QueuesOf(cfg.Limiter)}
+	return &authHandler{server: s, cfg: cfg, reader: newAttributeReader(&cfg, s.log), queues: door.QueuesOf(cfg.Limiter)}
 }
 
 func (h *authHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -140,7 +139,7 @@ func (h *authHandler) decide(w http.ResponseWriter, r *http.Request, q *authQues
 		h.logRarely(ctx, &h.openGateways, "responding with 500: "+failsOpenAdvice)
 		return misconfigured(failsOpenAdvice)
 	}
-	if denial := h.cfg.applyBearer(ctx, &q.token, &q.req, h.ready); denial != nil {
+	if denial := h.cfg.applyBearer(ctx, &q.token, &q.req, h.Ready); denial != nil {
 		return authVerdict{denial: *denial}
 	}
 	if h.queues.Known() { // the limiter is a node

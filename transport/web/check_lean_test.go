@@ -44,7 +44,7 @@ func (l *scriptedLimiter) Check(_ context.Context, req policy.Request) (policy.D
 // newTestWorker returns a worker of a stream that has no connection.
 func newTestWorker(lim Limiter) *lineWorker {
 	return newLineWorker(&checkStream{
-		server: newServer(lim, nil), lean: new(LeanConfig), handler: Handler(lim, Config{}),
+		server: newServer(lim, Config{Lean: new(LeanConfig)}), handler: Handler(lim, Config{}),
 		template: httptest.NewRequest(http.MethodPost, "/v1/check", nil),
 	})
 }
@@ -206,7 +206,7 @@ func TestPipelinedLinesKeepTheirTexts(t *testing.T) {
 func TestEachLeanLineIsAuthenticatedAndObserved(t *testing.T) {
 	var isRevoked atomic.Bool
 	traces, failures := make(chan []string, 8), make(chan error, 8)
-	s := openLeanStream(t, gatedLimiter{}, LeanConfig{
+	lean := &LeanConfig{
 		Authenticate: func(ctx context.Context, c *door.Caller) (context.Context, error) {
 			traces <- c.Header("traceparent")
 			if isRevoked.Load() || c.Header("Authorization") == nil || c.Method != "POST /v1/check" {
@@ -214,8 +214,9 @@ func TestEachLeanLineIsAuthenticatedAndObserved(t *testing.T) {
 			}
 			return ctx, nil
 		},
-		Observe: func(err error) { failures <- err },
-	})
+	}
+	observe := func(_ string, err error) { failures <- err }
+	s := openTestStream(t, Handler(gatedLimiter{}, Config{Lean: lean, Observe: observe}), "/v1/stream", 101)
 	s.ask("+1\ttraceparent: 00-1\t"+leanCheck, "+1\t")
 	if trace, err := <-traces, <-failures; len(trace) != 1 || trace[0] != "00-1" || err != nil {
 		t.Errorf("got the trace %q and the error %v", trace, err)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -37,6 +38,8 @@ func classify(err error) (status int, code string) {
 	switch {
 	case errors.Is(err, errTooLarge):
 		return http.StatusRequestEntityTooLarge, "too_large"
+	case errors.Is(err, errMethod):
+		return http.StatusMethodNotAllowed, "method_not_allowed"
 	case errors.Is(err, errMediaType):
 		return http.StatusUnsupportedMediaType, "unsupported_media_type"
 	case errors.Is(err, policy.ErrInvalid), errors.Is(err, policy.ErrInvalidPolicy), errors.Is(err, access.ErrToken):
@@ -85,7 +88,19 @@ func (s *server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	if code == "internal" {
 		s.log.ErrorContext(r.Context(), "request failed"+internalErrorAdvice, "path", r.URL.Path, "err", err)
 	}
-	writeErrorJSON(w, status, NewError(err))
+	writeError(w, status, NewError(err))
+}
+
+// observe reports a call to Config.Observe. A check that is redirected to a queue has not failed.
+func (s *server) observe(path string, err error) {
+	switch {
+	case s.Observe == nil:
+	case err == nil || errors.Is(err, errQueued):
+		s.Observe(path, nil)
+	default:
+		status, _ := classify(err)
+		s.Observe(path, fmt.Errorf("status %d: %s", status, NewError(err).Message))
+	}
 }
 
 // internalErrorAdvice ends the log message of an internal error.
@@ -108,18 +123,8 @@ func WriteJSON(w http.ResponseWriter, value any) error {
 	return err
 }
 
-// writeError writes an error response.
-func writeError(w http.ResponseWriter, status int, code, message string) {
-	writeErrorJSON(w, status, Error{Code: code, Message: message})
-}
-
-func writeErrorJSON(w http.ResponseWriter, status int, e Error) {
-	body, err := encode(struct {
-		Error Error `json:"error"`
-	}{e})
-	if err != nil { // strings can always be encoded
-		body = nil
-	}
+func writeError(w http.ResponseWriter, status int, e Error) {
+	body, _ := encode(map[string]Error{"error": e}) // strings can always be encoded
 	writeBody(w, status, body)
 }
 

@@ -73,13 +73,14 @@ func Patch[In, Out any](path string, maxBytes int64, do func(*http.Request, *In)
 	return route
 }
 
+var errMethod = errors.New("this path wants")
+
 // NotAllowed returns a route that answers the other methods of path with 405. allow is the header, and want
 // ends the message. Handler adds one to each path that has none.
 func NotAllowed(path, allow, want string) Route {
 	return Route{Path: path, Serve: func(w http.ResponseWriter, _ *http.Request) error {
 		w.Header().Set("Allow", allow)
-		writeError(w, http.StatusMethodNotAllowed, "method_not_allowed", "this path wants "+want)
-		return nil
+		return fmt.Errorf("%w %s", errMethod, want)
 	}}
 }
 

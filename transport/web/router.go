@@ -17,13 +17,13 @@ type router struct {
 }
 
 func newRouter(lim Limiter, cfg Config) *router {
-	s, rt := newServer(lim, cfg.Logger), new(router)
+	s, rt := newServer(lim, cfg), new(router)
 	handle := func(path string, h http.Handler) {
 		rt.mux.Handle(path, h)
 		rt.paths = append(rt.paths, path)
 	}
 	byPath := map[string]*pathHandler{}
-	for _, route := range s.routes(&cfg) {
+	for _, route := range s.routes() {
 		if byPath[route.Path] == nil {
 			byPath[route.Path] = &pathHandler{s, route.Path, map[string]Route{}}
 		}
@@ -44,7 +44,7 @@ func newRouter(lim Limiter, cfg Config) *router {
 		}
 	}
 	if cfg.Auth != nil {
-		rt.auth = newAuthHandler(s, *cfg.Auth, cfg.Ready)
+		rt.auth = newAuthHandler(s, *cfg.Auth)
 		handle("/v1/auth", rt.auth)
 		handle("/v1/auth/{policy}", rt.auth)
 		rt.paths = append(rt.paths, authMatchingPath, authNamedPath)
@@ -71,7 +71,7 @@ func (rt *router) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	// The mux would redirect to the customer or key that the next segment names.
 	if slices.ContainsFunc(rt.emptyIDs, func(prefix string) bool { return strings.HasPrefix(path, prefix) }) {
-		writeError(w, http.StatusBadRequest, "invalid_argument", "the ID in the path is empty")
+		writeError(w, http.StatusBadRequest, Error{Code: "invalid_argument", Message: "the ID in the path is empty"})
 		return
 	}
 	rt.mux.ServeHTTP(w, r)
@@ -82,7 +82,7 @@ func (rt *router) notFound(w http.ResponseWriter, r *http.Request) {
 	if rt.auth != nil && strings.HasPrefix(r.URL.Path, "/v1/auth/") {
 		message += "; for Envoy's ext_authz, set path_prefix to /v1/auth?wait=0&path="
 	}
-	writeErrorJSON(w, http.StatusNotFound, Error{"not_found", message, "unknown_path"})
+	writeError(w, http.StatusNotFound, Error{"not_found", message, "unknown_path"})
 }
 
 // A pathHandler serves the routes of one path.
@@ -101,7 +101,9 @@ func (h *pathHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		route = h.byMethod[""]
 	}
-	if err := route.Serve(w, r); err != nil {
+	err := route.Serve(w, r)
+	if err != nil {
 		h.fail(w, r, err)
 	}
+	h.observe(h.path, err)
 }

@@ -69,6 +69,20 @@ func (w *Watcher) ErrorCounts() (all []overview.ErrorCount) {
 	return all
 }
 
+// HTTP returns a function for web.Config.Observe, which counts the calls that services make for their
+// requests. AuthObserver counts /v1/auth, whose status is meant for the gateway's client.
+func (w *Watcher) HTTP() func(path string, err error) {
+	tallies := make(map[string]*Tally)
+	for _, name := range []string{"check", "check_batch", "wait", "pause", "reserve", "begin", "extend", "settle", "cancel"} {
+		tallies["/v1/"+name] = w.Tally(listener, "/v1/"+name)
+	}
+	return func(path string, err error) {
+		if tally := tallies[path]; tally != nil {
+			tally.Add(err)
+		}
+	}
+}
+
 // GRPC counts the unary calls of the services that are registered through its result. Unlike an
 // interceptor, that allocates nothing, and sees messages that cannot be decoded.
 func (w *Watcher) GRPC(s grpc.ServiceRegistrar) grpc.ServiceRegistrar { return registrar{s, w} }

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -27,14 +25,10 @@ func wantTally(t *testing.T, tally *Tally, failed, calls uint64, lastError strin
 
 func TestHTTP(t *testing.T) {
 	var w Watcher
-	for _, status := range []int{400, 200, 429} {
-		h := w.HTTP(http.HandlerFunc(func(out http.ResponseWriter, _ *http.Request) {
-			out.WriteHeader(status)
-			io.WriteString(out, `{"error": {"message": "boom"}}`)
-		}))
-		for _, path := range []string{"/v1/check", "/favicon.ico"} {
-			h.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest("POST", path, nil))
-		}
+	observe := w.HTTP()
+	for _, err := range []error{errors.New("status 400: boom"), nil, nil} {
+		observe("/v1/check", err)
+		observe("/v1/members", err)
 	}
 	wantTally(t, w.Tally(listener, "/v1/check"), 1, 3, "status 400: boom")
 }

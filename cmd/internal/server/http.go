@@ -22,27 +22,23 @@ func (o *Options) newHTTPServer(
 ) *http.Server {
 	hook = ls.traces.Hook(ls.gateways.Hook(hook))
 	lim, cfg := o.webConfig(ls, n, strictClient)
-	cfg.Lean = &web.LeanConfig{Node: n.Name(), Authenticate: hook, Observe: ls.leanObserver()}
-	h := ls.gateways.HTTP(ls.shares.overload.Batches(web.Handler(lim, cfg)))
-	s := web.Server(ls.abortAuthUntilStarted(door.Handler(hook, h)), o.node.Logger)
-	if o.access.tls.certs != nil {
-		configureHTTPS(s, o.node.Logger)
-	}
-	trackRemoteAddrs(s)
-	return s
-}
-
-// leanObserver returns a function that does for a lean line what the handlers around the routes do for a request.
-func (ls *listeners) leanObserver() func(error) {
-	tally := ls.gateways.Checks()
-	return func(err error) {
-		tally.Add(err)
-		if ls.stopping.Load() {
+	cfg.Lean = &web.LeanConfig{Node: n.Name(), Authenticate: hook}
+	cfg.AdmitBatch = ls.shares.overload.AdmitBatch
+	count := ls.gateways.HTTP()
+	cfg.Observe = func(path string, err error) {
+		count(path, err)
+		if ls.stopping.Load() && path == "/v1/check" { // a lean line passes no handler of a Drainer
 			for _, d := range ls.drainers {
 				d.Touch()
 			}
 		}
 	}
+	s := web.Server(ls.abortAuthUntilStarted(door.Handler(hook, web.Handler(lim, cfg))), o.node.Logger)
+	if o.access.tls.certs != nil {
+		configureHTTPS(s, o.node.Logger)
+	}
+	trackRemoteAddrs(s)
+	return s
 }
 
 // webConfig connects the HTTP routes to the node. lim is nil if the API for checks is disabled.

@@ -72,7 +72,7 @@ func TestLeanLinesAreCountedAndVerified(t *testing.T) {
 	o, ls, ask := openLeanStream(t)
 	ask([]byte(middlewareLine))
 	ask([]byte("+2\t" + `{"policy":"none"}` + "\tkann\n"))
-	if got := ls.gateways.Checks().Count("", ""); got.Calls != 2 || got.Failed != 1 || !strings.Contains(got.LastError, "404") {
+	if got := ls.gateways.Tally("listener", "/v1/check").Count("", ""); got.Calls != 2 || got.Failed != 1 || !strings.Contains(got.LastError, "404") {
 		t.Errorf("got %+v, want two calls, of which one has failed with 404", got)
 	}
 	o.access.guard.SetOwn([]access.Hash{access.HashOf("another")})

@@ -3,7 +3,6 @@ package shed
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -29,25 +28,18 @@ const (
 
 type batchKey struct{}
 
-// Batches admits or refuses the batches of the HTTP API before they are decoded, because decoding and answering
-// a check costs about as much as deciding it.
-func (g *Gate) Batches(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path != "/v1/check_batch" {
-			next.ServeHTTP(w, r)
-			return
+// AdmitBatch admits or refuses a batch of the HTTP API before it is decoded, because decoding and answering
+// a check costs about as much as deciding it. It returns the context for the batch.
+func (g *Gate) AdmitBatch(r *http.Request) (context.Context, error) {
+	state := batchAdmitted
+	if g.isFull() {
+		if !mayReportUsage(r) {
+			g.countRefusal()
+			return nil, ErrBusyFinal
 		}
-		state := batchAdmitted
-		if g.isFull() {
-			if !mayReportUsage(r) {
-				g.countRefusal()
-				writeBusy(w)
-				return
-			}
-			state = batchScreened
-		}
-		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), batchKey{}, state)))
-	})
+		state = batchScreened
+	}
+	return context.WithValue(r.Context(), batchKey{}, state), nil
 }
 
 // mayReportUsage reports whether a batch may have a refund or a cost. The body can be read again afterwards.
@@ -61,12 +53,4 @@ func mayReportUsage(r *http.Request) bool {
 		return true
 	}
 	return bytes.Contains(body, []byte(`"refund"`)) || bytes.Contains(body, []byte(`"cost`))
-}
-
-func writeBusy(w http.ResponseWriter) {
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(http.StatusServiceUnavailable)
-	_ = json.NewEncoder(w).Encode(map[string]map[string]string{
-		"error": {"code": "deadline_exceeded", "message": ErrBusyFinal.Error(), "reason": door.Reason(ErrBusyFinal)},
-	})
 }

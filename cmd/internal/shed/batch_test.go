@@ -1,6 +1,7 @@
 package shed
 
 import (
+	"context"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -26,14 +27,14 @@ func TestHTTPBatches(t *testing.T) {
 		if c.fillsLater {
 			a.Gate.inFlight.Store(0)
 		}
-		routes := web.Handler(gated{a, quickly}, web.Config{})
+		routes := web.Handler(gated{a, quickly}, web.Config{AdmitBatch: func(r *http.Request) (context.Context, error) {
+			defer a.Gate.enter(1)
+			return a.Gate.AdmitBatch(r)
+		}})
 		r := httptest.NewRequest("POST", "/v1/check_batch", strings.NewReader(`{"checks": [`+c.checks+`]}`))
 		r.Header.Set("Prefer", "independent")
 		w := httptest.NewRecorder()
-		a.Gate.Batches(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			a.Gate.enter(1)
-			routes.ServeHTTP(w, r)
-		})).ServeHTTP(w, r)
+		routes.ServeHTTP(w, r)
 		decided := strings.Count(w.Body.String(), `"decision"`)
 		refusals := strings.Count(w.Body.String(), `"deadline_exceeded"`)
 		if w.Code != c.status || decided != c.decided || refusals != c.refusals {
