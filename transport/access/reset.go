@@ -3,6 +3,7 @@ package access
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/door"
@@ -29,29 +30,34 @@ func (g *Guard) grantsReset(c *door.Caller) bool {
 // resetAdvice ends the error for a reset that is not permitted.
 const resetAdvice = "an application needs an access token from drossel token new --allow-reset"
 
-// Resetter wraps r so that a caller admitted by a Guard may reset only the policies of its access token.
-// A reset counts as a check against the token's rate limit, which rates counts as in Enforce.
-func Resetter(r door.Resetter, rates door.Limiter) door.Resetter {
-	return resetter{r, limiter{rates: rates}}
-}
-
-type resetter struct {
-	next    door.Resetter
-	limiter limiter
+// Changes lets a caller whom a Guard has admitted reset or pause only the keys that their access token may
+// check. Each change counts as a check against the token's rate limit.
+type Changes struct {
+	Node interface {
+		door.Limiter
+		door.Resetter
+		door.Pauser
+	}
 }
 
 // Reset implements door.Resetter.
-func (r resetter) Reset(ctx context.Context, req policy.ResetRequest) (res policy.ResetResult, err error) {
-	if err := r.limiter.permitChange(ctx, req.Request()); err != nil {
+func (c Changes) Reset(ctx context.Context, req policy.ResetRequest) (res policy.ResetResult, err error) {
+	if err := c.permit(ctx, req.Request()); err != nil {
 		return res, err
 	}
-	return r.next.Reset(ctx, req)
+	return c.Node.Reset(ctx, req)
 }
 
-// permitChange counts a reset or a pause as a check of its key, and returns an error if the caller's access
-// token does not allow that check.
-func (l limiter) permitChange(ctx context.Context, req policy.Request) error {
-	switch rejection := l.enforce(ctx, []policy.Request{req}); {
+// Pause implements door.Pauser.
+func (c Changes) Pause(ctx context.Context, req policy.Request, d time.Duration) (time.Duration, error) {
+	if err := c.permit(ctx, req); err != nil {
+		return 0, err
+	}
+	return c.Node.Pause(ctx, req, d)
+}
+
+func (c Changes) permit(ctx context.Context, req policy.Request) error {
+	switch rejection := (limiter{c.Node}).enforce(ctx, []policy.Request{req}); {
 	case rejection == nil:
 		return nil
 	case rejection.Err != nil:

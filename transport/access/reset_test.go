@@ -11,7 +11,11 @@ import (
 )
 
 // resetLog records who has reset a key.
-type resetLog struct{ who []Who }
+type resetLog struct {
+	door.Limiter
+	door.Pauser
+	who []Who
+}
 
 func (l *resetLog) Reset(ctx context.Context, _ policy.ResetRequest) (policy.ResetResult, error) {
 	l.who = append(l.who, WhoOf(ctx))
@@ -51,7 +55,7 @@ func TestResetNeedsPermission(t *testing.T) {
 			var log resetLog
 			ctx, err := tt.hook(t.Context(), call(method, away, tt.token, nil))
 			if err == nil {
-				_, err = Resetter(&log, nil).Reset(ctx, policy.ResetRequest{Policy: tt.policy})
+				_, err = Changes{&log}.Reset(ctx, policy.ResetRequest{Policy: tt.policy})
 			}
 			if !errors.Is(err, tt.want) || (len(log.who) == 1 && log.who[0].Address == away) != (tt.want == nil) {
 				t.Errorf("%s by %q of %q: got %v and resets by %v, want %v", method, tt.token, tt.policy, err, log.who, tt.want)

@@ -2,6 +2,7 @@ package door
 
 import (
 	"context"
+	"time"
 
 	"github.com/drossel-dev/drossel/bucket/cell"
 )
@@ -13,30 +14,21 @@ type Cells interface {
 	DeleteCells(ctx context.Context, db uint8, prefix string) (keys int64, err error)
 }
 
-// OfCells wraps cells so that c counts its hits and failures, and times each pipeline. If a library
-// does not send its limit, its hits count as allowed unless a policy denies them.
-func (c *Counts) OfCells(cells Cells) Cells { return countedCells{cells, c} }
-
-type countedCells struct {
-	Cells
-	counts *Counts
-}
-
-func (c countedCells) ApplyCells(ctx context.Context, calls []cell.Call) {
-	start := Uptime()
-	c.Cells.ApplyCells(ctx, calls)
+// RecordCells is Record for a pipeline. It counts hits and failures. If a library does not send its limit, its
+// hits count as allowed unless a policy denies them.
+func (c *Counts) RecordCells(ctx context.Context, start time.Duration, calls []cell.Call) {
 	var allowed uint64
 	for i := range calls {
 		switch call := &calls[i]; {
 		case call.Err != nil:
-			c.counts.failed.Add(1)
+			c.failed.Add(1)
 		case !call.Op.IsHit():
 		case call.Outcome.Denied:
-			c.counts.denied.Add(1)
+			c.denied.Add(1)
 		default:
 			allowed++
 		}
 	}
-	c.counts.allowed.Add(allowed)
-	c.counts.observe(ctx, start)
+	c.allowed.Add(allowed)
+	c.observe(ctx, start)
 }

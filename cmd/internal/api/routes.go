@@ -77,8 +77,8 @@ func (a *Admin) Config(probe *doctor.Probe) (web.Config, *prometheus.Registry) {
 		Metrics:  promhttp.HandlerFor(registry, promhttp.HandlerOpts{EnableOpenMetrics: true}),
 		OpenAPI:  http.HandlerFunc(openapi.Serve),
 		Page:     page.Handler(n),
-		Resetter: access.Resetter(n, n),
-		Pauser:   access.Pauser(n, n),
+		Resetter: access.Changes{Node: n},
+		Pauser:   access.Changes{Node: n},
 		Routes:   a.Routes(),
 	}, registry
 }

@@ -78,11 +78,11 @@ func (o *Options) setUpGRPC(ls *listeners, n *node.Node) {
 	counted := ls.gateways.GRPC(ls.grpc)
 	if l := ls.listener(door.GRPC, n); l != nil {
 		api.RegisterLending(counted, l, access.Lender(n), o.node.Logger)
-		api.RegisterPauser(counted, access.Pauser(n, n), o.node.Logger)
+		api.RegisterPauser(counted, access.Changes{Node: n}, o.node.Logger)
 		api.RegisterReservations(counted, l, o.node.Logger)
 	}
 	api.RegisterLimits(ls.grpc, n, o.node.Logger)
-	api.RegisterResetter(ls.grpc, access.Resetter(n, n), o.node.Logger)
+	api.RegisterResetter(ls.grpc, access.Changes{Node: n}, o.node.Logger)
 	if l := ls.listener(door.Envoy, n); l != nil {
 		service := envoy.New(l, envoy.Options{
 			Headers: ls.envoyStyles, Logger: o.node.Logger, FailOpen: o.auth.fail == "open",
@@ -98,7 +98,7 @@ func (o *Options) setUpGRPC(ls *listeners, n *node.Node) {
 func (o *Options) setUpAdminGRPC(ls *listeners, n *node.Node) {
 	ls.adminGRPC = o.newGRPCServer(ls, o.access.adminHook(ls.adminAddr))
 	api.RegisterLimits(ls.adminGRPC, n, o.node.Logger)
-	api.RegisterResetter(ls.adminGRPC, access.Resetter(n, n), o.node.Logger)
+	api.RegisterResetter(ls.adminGRPC, access.Changes{Node: n}, o.node.Logger)
 	ls.health = append(ls.health, api.RegisterHealth(ls.adminGRPC))
 	api.RegisterReflection(ls.adminGRPC)
 }

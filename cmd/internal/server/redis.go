@@ -104,7 +104,7 @@ func (o *Options) setUpRedis(ls *listeners, n *node.Node) error {
 		return err
 	}
 	ls.redisAddr, ls.counts[door.Redis] = l.Addr().String(), new(door.Counts)
-	cells, hook := ls.gateways.Redis(access.Cells(ls.counts[door.Redis].OfCells(fairCounters{n}), n, n.Policies),
+	cells, hook := ls.gateways.Redis(access.Cells(counters{n, ls.counts[door.Redis]}, n, n.Policies),
 		ls.shares.hook(o.access.hook(ls.redisAddr)))
 	ls.redis = resp.NewServer(resp.Config{
 		Cells:        cells,
@@ -123,15 +123,19 @@ func (o *Options) setUpRedis(ls *listeners, n *node.Node) error {
 	return nil
 }
 
-// fairCounters rejects calls from an access token that has too many connections. That bounds its
-// concurrent calls too, because a connection runs one batch at a time.
-type fairCounters struct{ door.Cells }
+// counters counts the calls of the Redis listener, and rejects those from an access token that has too many
+// connections. That bounds its concurrent calls too, because a connection runs one batch at a time.
+type counters struct {
+	door.Cells
+	counts *door.Counts
+}
 
 // ApplyCells implements door.Cells.
-func (s fairCounters) ApplyCells(ctx context.Context, calls []cell.Call) {
+func (c counters) ApplyCells(ctx context.Context, calls []cell.Call) {
+	defer c.counts.RecordCells(ctx, door.Uptime(), calls)
 	_, _, err := callerOf(ctx)
 	if err == nil {
-		s.Cells.ApplyCells(ctx, calls)
+		c.Cells.ApplyCells(ctx, calls)
 		return
 	}
 	for i := range calls {
