@@ -8,14 +8,15 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-type resetRequest struct {
+// ResetRequest is the body of /v1/reset.
+type ResetRequest struct {
 	Check  `only:"policy key key_base64 parts attributes"`
 	Name   string `json:"name"`
 	Inline bool   `json:"inline"`
 }
 
 func resetRoute(resetter door.Resetter) Route {
-	return Post("/v1/reset", maxCheckBytes, func(r *http.Request, in *resetRequest) (policy.ResetResult, error) {
+	return Post("/v1/reset", maxCheckBytes, func(r *http.Request, in *ResetRequest) (policy.ResetResult, error) {
 		req, err := in.Request()
 		if err != nil {
 			return policy.ResetResult{}, err

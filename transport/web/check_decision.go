@@ -97,3 +97,10 @@ func (s seconds) MarshalText() ([]byte, error) {
 	}
 	return append(text, 's'), nil
 }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (s *seconds) UnmarshalText(text []byte) error {
+	d, err := time.ParseDuration(string(text))
+	*s = seconds(d)
+	return err
+}

@@ -9,19 +9,19 @@ import (
 	"github.com/drossel-dev/drossel/transport/door"
 )
 
-// reserveBody is the body of /v1/reserve: a check plus the fields of a reservation.
-type reserveBody struct {
+// ReserveRequest is the body of /v1/reserve: a check plus the fields of a reservation.
+type ReserveRequest struct {
 	checkBody `only:"policy key key_base64 parts attributes cost costs limit max_wait request_id http"`
 	Begin     bool             `json:"begin"`
-	Attempt   bool             `json:"attempt"`
-	Life      *string          `json:"life"`
-	Known     map[string]int64 `json:"known"`
+	Attempt   bool             `json:"attempt,omitempty"`
+	Life      *string          `json:"life,omitempty"`
+	Known     map[string]int64 `json:"known,omitempty"`
 }
 
 // decodeReserve decodes the body of /v1/reserve, and also returns its field "http", or nil. The
 // error wraps policy.ErrInvalid and names the field.
 func decodeReserve(body []byte) (req policy.ReserveRequest, h *httpBody, err error) {
-	r, err := Decode[reserveBody](body)
+	r, err := Decode[ReserveRequest](body)
 	if err != nil {
 		return req, nil, err
 	}
@@ -84,17 +84,17 @@ type servedBody struct {
 	} `json:"extras"`
 }
 
-// reservationJSON is the JSON form of a policy.Reservation. If nothing was reserved, only the
+// Reservation is the JSON form of a policy.Reservation. If nothing was reserved, only the
 // decision is present.
-type reservationJSON struct {
+type Reservation struct {
 	Decision
 	ID    string           `json:"id,omitempty"`
 	Costs map[string]int64 `json:"costs,omitzero"`
 	Life  *seconds         `json:"life,omitempty"`
 }
 
-func newReservation(r policy.Reservation) reservationJSON {
-	out := reservationJSON{Decision: NewDecision(r.Decision), ID: r.ID, Costs: r.Costs}
+func newReservation(r policy.Reservation) Reservation {
+	out := Reservation{Decision: NewDecision(r.Decision), ID: r.ID, Costs: r.Costs}
 	if r.Allowed && out.Costs == nil {
 		out.Costs = map[string]int64{}
 	}
@@ -105,18 +105,18 @@ func newReservation(r policy.Reservation) reservationJSON {
 	return out
 }
 
-// settlementJSON is the JSON form of a policy.Settlement.
-type settlementJSON struct {
+// Settlement is the JSON form of a policy.Settlement.
+type Settlement struct {
 	Used      map[string]int64 `json:"used"`
 	Estimated bool             `json:"estimated"`
 	Repeated  bool             `json:"repeated"`
 }
 
-func newSettlement(s policy.Settlement) settlementJSON {
+func newSettlement(s policy.Settlement) Settlement {
 	if s.Used == nil {
 		s.Used = map[string]int64{}
 	}
-	return settlementJSON{s.Used, s.Estimated, s.Repeated}
+	return Settlement{s.Used, s.Estimated, s.Repeated}
 }
 
 // reservations serves the routes of reservations.
@@ -184,7 +184,7 @@ func updateRoute[In interface{ id() string }, Out any](path string, do func(cont
 	}}
 }
 
-func (s reservations) begin(ctx context.Context, in *beginBody) (reservationJSON, error) {
+func (s reservations) begin(ctx context.Context, in *beginBody) (Reservation, error) {
 	if in.Established {
 		ctx = policy.AsEstablished(ctx)
 	}
@@ -192,12 +192,12 @@ func (s reservations) begin(ctx context.Context, in *beginBody) (reservationJSON
 	return newReservation(begun), err
 }
 
-func (s reservations) extend(ctx context.Context, in *extendBody) (reservationJSON, error) {
+func (s reservations) extend(ctx context.Context, in *extendBody) (Reservation, error) {
 	extended, err := s.of.Extend(ctx, in.ID, in.Costs)
 	return newReservation(extended), err
 }
 
-func (s reservations) settle(ctx context.Context, in *settleBody) (settlementJSON, error) {
+func (s reservations) settle(ctx context.Context, in *settleBody) (Settlement, error) {
 	if in.Estimated {
 		ctx = policy.AsEstimate(ctx)
 	}

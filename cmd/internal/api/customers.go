@@ -124,13 +124,14 @@ func (a *Admin) eraseCustomer(r *http.Request, _ *struct{}) (node.ForgottenKeys,
 	return a.Node.Customers().Erase(r.Context(), r.PathValue("id"))
 }
 
-type topUpRequest struct {
+// TopUpRequest is the body of POST /v1/credits.
+type TopUpRequest struct {
 	web.Check `only:"policy key key_base64 parts attributes"`
 	Amount    web.Decimal `json:"amount"`
 	ID        string      `json:"id"`
 }
 
-func (a *Admin) addCredits(r *http.Request, in *topUpRequest) (policy.TopUpResult, error) {
+func (a *Admin) addCredits(r *http.Request, in *TopUpRequest) (policy.TopUpResult, error) {
 	req, err := in.Request()
 	if err != nil {
 		return policy.TopUpResult{}, err

@@ -219,8 +219,7 @@ func askBlocks(
 	cmd *cobra.Command, addr, method, path string, in any, show func(*cobra.Command, *node.BlockStatus) error,
 ) error {
 	var s node.BlockStatus
-	client := remote.Client{Addr: addr}
-	err := client.AskWithin(cmd.Context(), remote.SlowTimeout, method, path, in, &s)
+	err := remote.Client{Addr: addr}.AskWithin(cmd.Context(), remote.SlowTimeout, method, path, in, &s)
 	switch {
 	case err != nil:
 	case output.WantsJSON(cmd):

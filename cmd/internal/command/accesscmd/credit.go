@@ -8,8 +8,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
+	"github.com/drossel-dev/drossel/transport/web"
 )
 
 // Credit returns the command "drossel credit".
@@ -43,13 +45,9 @@ outcome is unknown: repeat the command with the same --id.`,
 			}
 			key, amount := args[:len(args)-1], args[len(args)-1]
 			parts := remote.Client{Addr: addr}.KeyArgs(cmd.Context(), key)[1:]
-			in := map[string]any{"policy": args[0], "amount": amount, "id": id}
-			if len(parts) > 0 {
-				in["parts"] = parts
-			}
+			in := api.TopUpRequest{Check: web.Check{Policy: args[0], Parts: web.Parts(parts)}, Amount: web.Decimal(amount), ID: id}
 			var res policy.TopUpResult
-			client := remote.Client{Addr: addr}
-			err := client.AskWithin(cmd.Context(), remote.SlowTimeout, http.MethodPost, "/v1/credits", in, &res)
+			err := remote.Client{Addr: addr}.AskWithin(cmd.Context(), remote.SlowTimeout, http.MethodPost, "/v1/credits", in, &res)
 			if err != nil {
 				return err
 			}

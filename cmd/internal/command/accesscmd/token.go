@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -71,9 +70,8 @@ or none answered.`,
 			if lifetime != 0 {
 				in.Lasts = new(lifetime.String())
 			}
-			var created api.TokenResponse
-			client := remote.Client{Addr: addr}
-			if err := client.Ask(cmd.Context(), http.MethodPost, "/v1/tokens", in, &created); err != nil {
+			created, err := remote.Post[api.TokenResponse](cmd.Context(), addr, "/v1/tokens", in)
+			if err != nil {
 				return err
 			}
 			out := cmd.OutOrStdout()
@@ -137,9 +135,8 @@ func tokenListCommand() *cobra.Command {
 		Example: "  drossel token list --all",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var list []access.Listed
-			client := remote.Client{Addr: addr}
-			if err := client.Ask(cmd.Context(), http.MethodGet, "/v1/tokens", nil, &list); err != nil {
+			list, err := remote.Get[[]access.Listed](cmd.Context(), addr, "/v1/tokens")
+			if err != nil {
 				return err
 			}
 			out := output.TableWriter(cmd)
@@ -174,9 +171,8 @@ Exit codes: 0 found, even if it is revoked, 1 no such token, 2 no node answered.
 		Example: "  drossel token get shop",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var list []access.Listed
-			client := remote.Client{Addr: addr}
-			if err := client.Ask(cmd.Context(), http.MethodGet, "/v1/tokens", nil, &list); err != nil {
+			list, err := remote.Get[[]access.Listed](cmd.Context(), addr, "/v1/tokens")
+			if err != nil {
 				return err
 			}
 			list = slices.DeleteFunc(list, func(t access.Listed) bool { return t.Name != args[0] && t.ID != args[0] })
@@ -240,10 +236,9 @@ none answered.`,
 		Example: "  drossel token rm shop",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var c node.TokenChange
 			in := api.RevokeRequest{Name: args[0], Force: force}
-			client := remote.Client{Addr: addr}
-			if err := client.Ask(cmd.Context(), http.MethodPost, "/v1/tokens/revoke", in, &c); err != nil {
+			c, err := remote.Post[node.TokenChange](cmd.Context(), addr, "/v1/tokens/revoke", in)
+			if err != nil {
 				return err
 			}
 			var text []byte

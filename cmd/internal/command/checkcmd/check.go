@@ -1,12 +1,15 @@
 package checkcmd
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -15,6 +18,7 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
+	"github.com/drossel-dev/drossel/transport/web"
 )
 
 // Check returns the command "drossel check".
@@ -41,51 +45,27 @@ is invalid, such as for an unknown policy.`,
 		Args:        cobra.MaximumNArgs(2),
 		Annotations: map[string]string{cli.ExitIsDecision: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req := map[string]any{"cost": cost}
+			req := web.Check{Cost: &cost, RequestID: requestID}
 			switch {
 			case len(args) > 0:
-				req["policy"] = args[0]
+				req.Policy = args[0]
 			case len(attrs) == 0:
 				return errors.New("name a POLICY, or give --attr NAME=VALUE to use all matching policies")
 			}
-			byUnit, err := remote.ParseAmounts("costs", costs)
-			if err != nil {
+			if err := describe(&req, args[min(len(args), 1):], attrs, "costs", costs, limit, burst); err != nil {
 				return err
 			}
-			if byUnit != nil {
-				if !cli.Given(cmd, "cost") {
-					delete(req, "cost")
-				}
-				req["costs"] = byUnit
-			}
-			if len(args) == 2 {
-				req["key_base64"] = []byte(args[1]) // an argument may be any bytes, but a JSON string must be UTF-8
-			}
-			byName, err := remote.ParseAttributes(attrs)
-			if err != nil {
-				return err
-			}
-			if byName != nil {
-				req["attributes"] = byName
-			}
-			own, err := limitOf(limit, burst)
-			if err != nil {
-				return err
-			}
-			if own != nil {
-				req["limit"] = own
-			}
-			if requestID != "" {
-				req["request_id"] = requestID
+			if req.Costs != nil && !cli.Given(cmd, "cost") {
+				req.Cost = nil
 			}
 			var d decision
-			if err := askWaiting(cmd.Context(), remote.Client{Addr: addr}, wait, "/v1/check", req, &d); err != nil {
+			if err := askWaiting(cmd.Context(), remote.Client{Addr: addr}, wait, "/v1/check", &req, &req, &d); err != nil {
 				return withFlagNames(err)
 			}
 			if err := d.print(cmd.OutOrStdout(), asJSON); err != nil {
 				return err
 			}
-			if d.Allowed && !asJSON && cost != 0 && tookNone(d.Unit, byUnit) {
+			if d.Allowed && !asJSON && cost != 0 && tookNone(d.Unit, req.Costs) {
 				how := d.Unit
 				if how == policy.Price { // a price is computed from other units
 					how = "output_tokens"
@@ -137,33 +117,15 @@ func withFlagNames(err error) error {
 	return err
 }
 
-// A decision is a response of the HTTP API. It keeps the raw JSON for --json.
+// A decision is the response to a check or a reservation. It keeps the raw JSON for --json.
 type decision struct {
-	Allowed    bool   `json:"allowed"`
-	Never      bool   `json:"never"`
-	Degraded   bool   `json:"degraded"`
-	Limit      int64  `json:"limit"`
-	Remaining  int64  `json:"remaining"`
-	RetryAfter string `json:"retry_after"`
-	ResetAfter string `json:"reset_after"`
-	LimitName  string `json:"limit_name"`
-	Unit       string `json:"unit"`
-	Policy     string `json:"policy"`
-	Wait       string `json:"wait"`
-	Overage    bool   `json:"overage"`
-	Shadow     bool   `json:"shadow_denied"`
-	DecidedBy  string `json:"decided_by"`
-	Node       string `json:"node"`
-	Denial     string `json:"denial"`
-	Refusal    string `json:"refusal"`
-	Waited     string `json:"waited"`
-	raw        json.RawMessage
+	web.Reservation
+	raw json.RawMessage
 }
 
 func (d *decision) UnmarshalJSON(text []byte) error {
-	type plain decision
 	d.raw = append(d.raw[:0], text...)
-	return json.Unmarshal(text, (*plain)(d))
+	return json.Unmarshal(text, &d.Reservation)
 }
 
 func (d *decision) print(out io.Writer, asJSON bool) error {
@@ -173,20 +135,20 @@ func (d *decision) print(out io.Writer, asJSON bool) error {
 	}
 	verdict, when := "allowed", ""
 	switch {
-	case d.Never:
+	case d.Never, !d.Allowed && d.RetryAfter == nil:
 		verdict, when = "denied", ", and waiting does not help"
 	case !d.Allowed:
-		verdict, when = "denied", ", retry after "+output.ReformatDuration(d.RetryAfter)
-	case d.Wait != "":
-		verdict = "allowed, go in " + output.ReformatDuration(d.Wait)
+		verdict, when = "denied", ", retry after "+output.FormatWait(time.Duration(*d.RetryAfter))
+	case d.Wait != nil:
+		verdict = "allowed, go in " + output.FormatWait(time.Duration(*d.Wait))
 	}
-	if d.Waited != "" {
-		verdict += ", after waiting " + output.ReformatDuration(d.Waited)
+	if d.Waited != 0 {
+		verdict += ", after waiting " + output.FormatWait(time.Duration(d.Waited))
 	}
 	if d.Overage {
 		verdict += ", as overage"
 	}
-	if d.Shadow {
+	if d.ShadowDenied {
 		verdict += ", a limit in shadow mode would have denied"
 	}
 	by := d.DecidedBy
@@ -222,23 +184,37 @@ func (d *decision) print(out io.Writer, asJSON bool) error {
 		return err
 	}
 	_, err := fmt.Fprintf(out, "%s: %d of %d left by limit %s%s, full in %s, decided by %s at %s%s\n",
-		verdict, d.Remaining, d.Limit, d.LimitName, when, output.ReformatDuration(d.ResetAfter), by, d.Node, why)
+		verdict, d.Remaining, d.Limit, d.LimitName, when, output.FormatWait(time.Duration(d.ResetAfter)), by, d.Node, why)
 	return err
 }
 
-// limitOf returns the inline limit that --limit and --burst describe, or nil.
-func limitOf(rate, burst string) (map[string]any, error) {
-	switch {
-	case rate == "" && burst != "":
-		return nil, errors.New("--burst needs --limit")
-	case rate == "":
-		return nil, nil
-	case burst == "":
-		return map[string]any{"rate": rate}, nil
+// describe completes req from the key, the attributes, the costs and the inline limit on the command line.
+func describe(req *web.Check, parts, attrs []string, costsFlag string, costs []string, rate, burst string) (err error) {
+	switch { // an argument may be any bytes, but a JSON string must be UTF-8
+	case len(parts) == 1:
+		req.KeyBase64 = new(base64.StdEncoding.EncodeToString([]byte(parts[0])))
+	case slices.ContainsFunc(parts, func(p string) bool { return !utf8.ValidString(p) }):
+		return errors.New("a part of the key is not UTF-8: only single-part keys may be binary")
+	default:
+		req.Parts = web.Parts(parts)
 	}
-	n, err := policy.ParseCount(burst)
-	if err != nil {
-		return nil, fmt.Errorf("--burst: %w", err)
+	if req.Attributes, err = remote.ParseAttributes(attrs); err != nil {
+		return err
 	}
-	return map[string]any{"rate": rate, "burst": n}, nil
+	if req.Costs, err = remote.ParseAmounts(costsFlag, costs); err != nil {
+		return err
+	}
+	if rate != "" {
+		req.Limit = &web.InlineLimit{Rate: rate}
+	}
+	if burst == "" {
+		return nil
+	} else if rate == "" {
+		return errors.New("--burst needs --limit")
+	}
+	req.Limit.Burst = new(int64)
+	if *req.Limit.Burst, err = policy.ParseCount(burst); err != nil {
+		return fmt.Errorf("--burst: %w", err)
+	}
+	return nil
 }

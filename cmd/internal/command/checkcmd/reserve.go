@@ -1,16 +1,12 @@
 package checkcmd
 
 import (
-	"encoding/base64"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -18,6 +14,7 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
+	"github.com/drossel-dev/drossel/transport/web"
 )
 
 // Reserve returns the command "drossel reserve".
@@ -46,36 +43,19 @@ is invalid.`,
 		Args:        cobra.MinimumNArgs(1),
 		Annotations: map[string]string{cli.ExitIsDecision: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req := map[string]any{"policy": args[0], "begin": begin}
-			if err := addKey(req, args[1:]); err != nil {
+			req := web.ReserveRequest{Begin: begin}
+			req.Policy, req.RequestID = args[0], requestID
+			if err := describe(&req.Check, args[1:], attrs, "cost", costs, limit, burst); err != nil {
 				return err
-			}
-			byName, err := remote.ParseAttributes(attrs)
-			if err != nil {
-				return err
-			}
-			byUnit, err := remote.ParseAmounts("cost", costs)
-			if err != nil {
-				return err
-			}
-			own, err := limitOf(limit, burst)
-			if err != nil {
-				return err
-			}
-			for field, value := range map[string]any{"attributes": byName, "costs": byUnit, "limit": own} {
-				req[field] = value // the API treats null as absent
-			}
-			if requestID != "" {
-				req["request_id"] = requestID
 			}
 			if life != 0 {
-				req["life"] = life.String()
+				req.Life = new(life.String())
 			}
-			var r reservation
-			if err := askWaiting(cmd.Context(), remote.Client{Addr: addr}, wait, "/v1/reserve", req, &r); err != nil {
+			var r decision
+			if err := askWaiting(cmd.Context(), remote.Client{Addr: addr}, wait, "/v1/reserve", &req.Check, &req, &r); err != nil {
 				return withFlagNames(err)
 			}
-			if err := r.print(cmd.OutOrStdout(), cmd.ErrOrStderr(), begin, asJSON); err != nil {
+			if err := r.printReservation(cmd.OutOrStdout(), cmd.ErrOrStderr(), begin, asJSON); err != nil {
 				return err
 			}
 			if !r.Allowed {
@@ -104,54 +84,22 @@ is invalid.`,
 	return cmd
 }
 
-// addKey adds the parts of a key to a request. An argument may be any bytes, but a JSON string must
-// be UTF-8.
-func addKey(req map[string]any, parts []string) error {
-	switch {
-	case len(parts) == 0:
-	case len(parts) == 1:
-		req["key_base64"] = base64.StdEncoding.EncodeToString([]byte(parts[0]))
-	case slices.ContainsFunc(parts, func(p string) bool { return !utf8.ValidString(p) }):
-		return errors.New("a part of the key is not UTF-8: only single-part keys may be binary")
-	default:
-		req["parts"] = parts
-	}
-	return nil
-}
-
-// reservation is the response to POST /v1/reserve.
-type reservation struct {
-	decision
-	reserved
-}
-
-// reserved holds the fields of a reservation other than its decision.
-type reserved struct {
-	ID    string           `json:"id"`
-	Costs map[string]int64 `json:"costs"`
-	Life  string           `json:"life"`
-}
-
-func (r *reservation) UnmarshalJSON(text []byte) error {
-	return errors.Join(r.decision.UnmarshalJSON(text), json.Unmarshal(text, &r.reserved))
-}
-
-// print writes only the ID to out, for scripts, and the decision to notes.
-func (r *reservation) print(out, notes io.Writer, begun, asJSON bool) error {
+// printReservation writes only the ID to out, for scripts, and the decision to notes.
+func (d *decision) printReservation(out, notes io.Writer, begun, asJSON bool) error {
 	if asJSON {
-		return r.decision.print(out, true)
+		return d.print(out, true)
 	}
-	if err := r.decision.print(notes, false); err != nil || !r.Allowed {
+	if err := d.print(notes, false); err != nil || !d.Allowed {
 		return err
 	}
-	until := "for " + output.ReformatDuration(r.Life)
-	if begun {
-		until = "until it is settled"
+	until := "until it is settled"
+	if !begun && d.Life != nil {
+		until = "for " + output.FormatWait(time.Duration(*d.Life))
 	}
-	if len(r.Costs) > 0 {
-		fmt.Fprintf(notes, "reserved: %s, %s\n", formatAmounts(r.Costs), until)
+	if len(d.Costs) > 0 {
+		fmt.Fprintf(notes, "reserved: %s, %s\n", formatAmounts(d.Costs), until)
 	}
-	_, err := fmt.Fprintln(out, r.ID)
+	_, err := fmt.Fprintln(out, d.ID)
 	return err
 }
 

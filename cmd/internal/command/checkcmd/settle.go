@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net/http"
 
 	"github.com/spf13/cobra"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
 	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
+	"github.com/drossel-dev/drossel/transport/web"
 )
 
 // Settle returns the command "drossel settle".
@@ -43,12 +43,11 @@ Exit codes: 0 settled, now or earlier, 2 otherwise.`,
 			if served != (policy.Served{}) {
 				req["served"] = served
 			}
-			var s settlement
-			client := remote.Client{Addr: addr}
-			if err := client.Ask(cmd.Context(), http.MethodPost, "/v1/settle", req, &s); err != nil {
+			s, err := remote.Post[web.Settlement](cmd.Context(), addr, "/v1/settle", req)
+			if err != nil {
 				return err
 			}
-			return s.print(cmd.OutOrStdout(), asJSON)
+			return printSettlement(cmd.OutOrStdout(), s, asJSON)
 		},
 	}
 	flags := cmd.Flags()
@@ -82,17 +81,16 @@ Exit codes: 0 cancelled, 2 otherwise.`,
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{cli.ExitIsDecision: ""},
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var answer json.RawMessage
 			in := map[string]any{"id": args[0]}
-			client := remote.Client{Addr: addr}
-			if err := client.Ask(cmd.Context(), http.MethodPost, "/v1/cancel", in, &answer); err != nil {
+			answer, err := remote.Post[json.RawMessage](cmd.Context(), addr, "/v1/cancel", in)
+			if err != nil {
 				return err
 			}
 			text := "cancelled"
 			if asJSON {
 				text = string(answer)
 			}
-			_, err := fmt.Fprintln(cmd.OutOrStdout(), text)
+			_, err = fmt.Fprintln(cmd.OutOrStdout(), text)
 			return err
 		},
 	}
@@ -101,14 +99,7 @@ Exit codes: 0 cancelled, 2 otherwise.`,
 	return cmd
 }
 
-// settlement is the response to POST /v1/settle.
-type settlement struct {
-	Used      map[string]int64 `json:"used"`
-	Estimated bool             `json:"estimated"`
-	Repeated  bool             `json:"repeated"`
-}
-
-func (s *settlement) print(out io.Writer, asJSON bool) error {
+func printSettlement(out io.Writer, s web.Settlement, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(out).Encode(s)
 	}

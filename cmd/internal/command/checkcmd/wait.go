@@ -12,6 +12,7 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
 	"github.com/drossel-dev/drossel/transport/headers"
+	"github.com/drossel-dev/drossel/transport/web"
 )
 
 // addWait adds the flag --wait[=DURATION].
@@ -22,24 +23,24 @@ func addWait(cmd *cobra.Command, wait *time.Duration) {
 	settings.CommandLineOnly(flags, "wait")
 }
 
-// askWaiting asks for a decision that may wait in a queue.
-func askWaiting(
-	ctx context.Context, c remote.Client, wait time.Duration, path string, req map[string]any, out any,
-) error {
+// askWaiting asks for a decision that may wait in a queue. check is req, or a part of it.
+func askWaiting(ctx context.Context, c remote.Client, wait time.Duration, path string, check *web.Check, req, out any) error {
 	if wait < 0 {
 		return fmt.Errorf("--wait is %v, want a time such as --wait=2s, or --wait alone", wait)
 	}
 	if wait > 0 {
-		req["max_wait"] = wait.String()
+		check.MaxWait = new(wait.String())
 	}
 	return c.AskWithin(ctx, min(wait, policy.AnyWait)+remote.Timeout, http.MethodPost, path, req, out)
 }
 
 // awaitPacer sleeps for the delay that a pacer has imposed on the request.
 func (d *decision) awaitPacer(ctx context.Context) error {
-	delay, _ := time.ParseDuration(d.Wait) // 0 if there is none
+	if d.Wait == nil {
+		return nil
+	}
 	select {
-	case <-time.After(delay):
+	case <-time.After(time.Duration(*d.Wait)):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()

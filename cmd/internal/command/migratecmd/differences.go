@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -46,9 +45,8 @@ Exit codes: 0 all decisions agree, 1 some differ, 2 unknown.`,
 			if top < 0 {
 				return cli.Unknown(fmt.Errorf("--top is %d, want 0 or more", top))
 			}
-			var d server.Differences
-			client := remote.Client{Addr: addr}
-			if err := client.Ask(cmd.Context(), http.MethodGet, "/v1/differences", nil, &d); err != nil {
+			d, err := remote.Get[server.Differences](cmd.Context(), addr, "/v1/differences")
+			if err != nil {
 				return cli.Unknown(err)
 			}
 			if d.Answers == "" {

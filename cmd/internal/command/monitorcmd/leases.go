@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net/http"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -42,9 +41,8 @@ Exit codes: 0 all members answered, 1 some did not, 2 the node did not answer.`,
 			if top < 1 {
 				return fmt.Errorf("--top is %d, want 1 or more", top)
 			}
-			var s node.LeasesStatus
-			client := remote.Client{Addr: addr}
-			if err := client.Ask(cmd.Context(), http.MethodGet, "/v1/leases", nil, &s); err != nil {
+			s, err := remote.Get[node.LeasesStatus](cmd.Context(), addr, "/v1/leases")
+			if err != nil {
 				return err
 			}
 			s.Limit(top)

@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -66,9 +65,8 @@ acknowledge each other and an owner for every partition, so scripts can wait for
 			if expect < 0 {
 				return fmt.Errorf("--expect is %d, want 0 or more", expect)
 			}
-			var members []node.MemberStatus
-			client := remote.Client{Addr: addr}
-			if err := client.Ask(cmd.Context(), http.MethodGet, "/v1/members", nil, &members); err != nil {
+			members, err := remote.Get[[]node.MemberStatus](cmd.Context(), addr, "/v1/members")
+			if err != nil {
 				return err
 			}
 			show := printMembers
@@ -103,9 +101,8 @@ Exit codes: 0 found, whatever its state, 1 no such member, 2 the node did not an
 		Example: "  drossel members get n2",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			var members []node.MemberStatus
-			client := remote.Client{Addr: addr}
-			if err := client.Ask(cmd.Context(), http.MethodGet, "/v1/members", nil, &members); err != nil {
+			members, err := remote.Get[[]node.MemberStatus](cmd.Context(), addr, "/v1/members")
+			if err != nil {
 				return err
 			}
 			i := slices.IndexFunc(members, func(m node.MemberStatus) bool { return m.ID == args[0] })
@@ -288,9 +285,8 @@ answer.`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			in := api.ForgetMemberRequest{Member: args[0]}
-			var out api.ForgetMemberResponse
-			client := remote.Client{Addr: addr}
-			if err := client.Ask(cmd.Context(), http.MethodPost, "/v1/members/forget", in, &out); err != nil {
+			out, err := remote.Post[api.ForgetMemberResponse](cmd.Context(), addr, "/v1/members/forget", in)
+			if err != nil {
 				return err
 			}
 			return output.PrintResult(cmd, out, "removed %s\n", out.Forgotten)

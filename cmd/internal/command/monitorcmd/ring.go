@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -34,9 +33,8 @@ and the moves since it started.
   drossel ring partitions`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var r node.RingStatus
-			client := remote.Client{Addr: addr}
-			if err := client.Ask(cmd.Context(), http.MethodGet, "/v1/ring", nil, &r); err != nil {
+			r, err := remote.Get[node.RingStatus](cmd.Context(), addr, "/v1/ring")
+			if err != nil {
 				return err
 			}
 			if asJSON {
@@ -117,9 +115,8 @@ func partitionsCommand() *cobra.Command {
 		Example: "  drossel ring partitions --json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			var all []node.PartitionStatus
-			client := remote.Client{Addr: addr}
-			if err := client.Ask(cmd.Context(), http.MethodGet, "/v1/ring/partitions", nil, &all); err != nil {
+			all, err := remote.Get[[]node.PartitionStatus](cmd.Context(), addr, "/v1/ring/partitions")
+			if err != nil {
 				return err
 			}
 			if asJSON {

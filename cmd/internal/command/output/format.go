@@ -94,15 +94,6 @@ func ShortCount(n int64) string {
 	return strconv.FormatInt(n, 10) // unreachable: no int64 is that large
 }
 
-// ReformatDuration converts a duration from the HTTP API to the format of FormatWait.
-func ReformatDuration(text string) string {
-	d, err := time.ParseDuration(text)
-	if err != nil {
-		return text
-	}
-	return FormatWait(d)
-}
-
 // ExpiryText formats an expiry in RFC 3339 for people. It returns any other text as it is.
 func ExpiryText(expiresAt string) string {
 	at, err := time.Parse(time.RFC3339, expiresAt)

@@ -47,7 +47,7 @@ func TestCounts(t *testing.T) {
 func TestVeryLongTimes(t *testing.T) {
 	const want = "more than 292 years"
 	for _, got := range []string{
-		FormatWait(math.MaxInt64), FormatWait(math.MaxInt64 - time.Second), ReformatDuration("9223372036.854775807s"),
+		FormatWait(math.MaxInt64), FormatWait(math.MaxInt64 - time.Second),
 		FormatWait(DurationOf(time.Duration(math.MaxInt64).Seconds())), FormatSeconds(1e18), FormatSeconds(math.Inf(1)),
 	} {
 		if got != want {

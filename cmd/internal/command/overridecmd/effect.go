@@ -13,6 +13,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
+	"github.com/drossel-dev/drossel/transport/web"
 )
 
 // keyLimits are the enforced limits of one key. nil means that they are unknown.
@@ -21,10 +22,7 @@ type keyLimits []policy.ExplainedLimit
 // limitsOfKey asks for the limits of a key, with its customer's tier and its override. args are the policy
 // and the parts of the key. Errors are left to the request that changes the override.
 func limitsOfKey(ctx context.Context, c remote.Client, args []string) keyLimits {
-	in := map[string]any{"policy": args[0]}
-	if len(args) > 1 {
-		in["parts"] = args[1:]
-	}
+	in := web.Check{Policy: args[0], Parts: web.Parts(args[1:])}
 	var x policy.Explained
 	if c.Ask(ctx, http.MethodPost, "/v1/policies/explain", in, &x) != nil {
 		return nil

@@ -14,6 +14,7 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
 	"github.com/drossel-dev/drossel/node/review"
+	"github.com/drossel-dev/drossel/transport/web"
 )
 
 // explainFlags holds the flags of drossel policy explain.
@@ -98,15 +99,12 @@ func (f *explainFlags) request(cmd *cobra.Command) (req policy.Request, err erro
 
 // ask has the node at --addr explain a request.
 func (f *explainFlags) ask(ctx context.Context, req *policy.Request) (x policy.Explained, err error) {
-	in := map[string]any{"attributes": req.Attributes, "costs": req.Costs}
+	in := web.Check{Policy: req.Policy, Attributes: req.Attributes, Costs: req.Costs}
 	if req.Cost > 0 {
-		in["cost"] = req.Cost
-	}
-	if req.Policy != "" {
-		in["policy"] = req.Policy
+		in.Cost = &req.Cost
 	}
 	if req.Key != "" {
-		in["key"] = req.Key
+		in.Key = &req.Key
 	}
 	err = remote.Client{Addr: f.addr}.Ask(ctx, http.MethodPost, "/v1/policies/explain", in, &x)
 	return x, err

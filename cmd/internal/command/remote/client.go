@@ -48,6 +48,18 @@ func (c Client) Ask(ctx context.Context, method, path string, in, out any) error
 	return c.AskWithin(ctx, Timeout, method, path, in, out)
 }
 
+// Get asks the node at addr for the response of a route, like Client.Ask.
+func Get[Out any](ctx context.Context, addr, path string) (out Out, err error) {
+	err = Client{addr}.Ask(ctx, http.MethodGet, path, nil, &out)
+	return out, err
+}
+
+// Post is like Get for a route with a body.
+func Post[Out any](ctx context.Context, addr, path string, in any) (out Out, err error) {
+	err = Client{addr}.Ask(ctx, http.MethodPost, path, in, &out)
+	return out, err
+}
+
 // AskWithin is like Ask, with a custom timeout.
 func (c Client) AskWithin(ctx context.Context, timeout time.Duration, method, path string, in, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)

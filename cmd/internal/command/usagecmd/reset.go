@@ -15,6 +15,7 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/transport/web"
 )
 
 // Reset returns the command "drossel reset".
@@ -41,15 +42,13 @@ Exit codes: 0 the usage was cleared, 1 the key had none or the input is invalid,
 			if err != nil {
 				return err
 			}
-			in := map[string]any{"policy": args[0], "attributes": byName, "name": name, "inline": inline}
-			if len(args) > 1 {
-				in["parts"] = args[1:]
-			}
+			in := web.ResetRequest{Name: name, Inline: inline}
+			in.Check = web.Check{Policy: args[0], Parts: web.Parts(args[1:]), Attributes: byName}
 			var res policy.ResetResult
 			c := remote.Client{Addr: addr}
 			err = c.AskWithin(cmd.Context(), remote.SlowTimeout, http.MethodPost, "/v1/reset", in, &res)
 			if isInlineName(cmd.Context(), c, err, args) {
-				in["inline"] = true
+				in.Inline = true
 				err = c.AskWithin(cmd.Context(), remote.SlowTimeout, http.MethodPost, "/v1/reset", in, &res)
 			}
 			if err != nil {
