@@ -720,7 +720,7 @@ written:
 # Names and descriptions for the schemas that are derived from Go types. The generator takes fields
 # and their types from the code.
 derived:
-  node.AuditPage:
+  admin.AuditPage:
     about: A page of the audit log.
     fields:
       more: Further records follow. Pass the last record's time as `after`.
@@ -775,7 +775,7 @@ derived:
   api.TokenResponse:
     about: A new access token.
     fields: {token: The secret. It is not returned again.}
-  node.TokenChange:
+  admin.TokenChange:
     about: The result of creating or revoking access tokens.
     fields:
       first: This is the cluster's first token. Callers on other machines now need one.
