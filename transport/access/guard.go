@@ -169,7 +169,7 @@ func (g *Guard) authorize(d *Door, c *door.Caller, needed Role, listed []Role) (
 	if d.Certificate && (c.TLS == nil || len(c.TLS.VerifiedChains) == 0) {
 		return nil, errNoCertificate
 	}
-	isRelayed := isAdministration(c, needed) && isForwarded(c)
+	isRelayed := isAdministration(c, needed) && door.IsForwarded(c.Header)
 	if g.isOpen() {
 		return nil, g.authorizeOpen(d, c, needed, isRelayed)
 	}
@@ -215,13 +215,6 @@ func (g *Guard) authorizeOpen(d *Door, c *door.Caller, needed Role, isRelayed bo
 func isAdministration(c *door.Caller, needed Role) bool {
 	_, path, _ := strings.Cut(c.Method, " ")
 	return needed != Check && path != "/metrics"
-}
-
-// isForwarded reports whether a proxy has relayed c, which then only seems to be local.
-func isForwarded(c *door.Caller) bool {
-	return slices.ContainsFunc([]string{"X-Forwarded-For", "Forwarded", "X-Real-Ip", "Via"}, func(name string) bool {
-		return len(c.Header(name)) > 0
-	})
 }
 
 // presentedToken returns the entry of the caller's token, or nil if the caller presents none.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/door"
+	"github.com/drossel-dev/drossel/transport/web"
 )
 
 // Customers acts for customers by their ID, through the HTTP API of daemons. It is the remote form of
@@ -49,9 +50,9 @@ func (c Customers) Charge(ctx context.Context, id string, req policy.Request) (p
 		action = "refund"
 		body["ago"] = req.Ago.String()
 	}
-	var out decisionJSON
+	var out web.Decision
 	err := c.post(ctx, httpCall{customerPath(id, action), body, &out, req.ID != ""})
-	return out.decision(), err
+	return decisionFromJSON(&out), err
 }
 
 // Refund returns the cost of a check or a charge to a customer. It also sends Ago.
@@ -134,8 +135,8 @@ func (c Customers) postTo(ctx context.Context, target string, body []byte, out a
 	if res.StatusCode == http.StatusOK {
 		return false, json.Unmarshal(text, out)
 	}
-	var failure struct{ Error errorJSON }
+	var failure struct{ Error web.Error }
 	_ = json.Unmarshal(text, &failure) // the response of a proxy has only its status
 	failure.Error.Message = cmp.Or(failure.Error.Message, res.Status)
-	return failure.Error.Code == "unavailable", failure.Error.err()
+	return failure.Error.Code == "unavailable", errorFromJSON(failure.Error)
 }

@@ -200,11 +200,11 @@ func lostInGRPC(t *testing.T) map[string]bool {
 func lostInHTTPClient(t *testing.T) map[string]bool {
 	respond := httpResponder(t)
 	return lostInTransit(t, func(d policy.Decision) policy.Decision {
-		var received decisionJSON
+		var received web.Decision
 		if err := json.Unmarshal(respond(d), &received); err != nil {
 			t.Fatal(err)
 		}
-		return received.decision()
+		return decisionFromJSON(&received)
 	})
 }
 

@@ -1,18 +1,18 @@
 package api
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/door"
+	"github.com/drossel-dev/drossel/transport/web"
 )
 
-// errorJSON is an error of the HTTP API.
-type errorJSON struct{ Code, Message, Reason string }
-
-func (e errorJSON) err() error {
+// errorFromJSON converts an error of the HTTP API.
+func errorFromJSON(e web.Error) error {
 	kind := policy.ErrUnavailable
 	switch e.Code {
 	case "invalid_argument", "too_large":
@@ -34,36 +34,19 @@ func (e errorJSON) err() error {
 	return policy.ErrorFromText(kind, e.Message)
 }
 
-// decisionJSON is a decision of the HTTP API.
-type decisionJSON struct {
-	Allowed, Never, Degraded, Overage bool
-	Limit, Remaining                  int64
-	Policy, Node, Unit, Refusal       string
-	Wait, Window                      durationJSON
-	Denial                            policy.DenialID
-
-	RetryAfter   durationJSON `json:"retry_after"`
-	ResetAfter   durationJSON `json:"reset_after"`
-	LimitName    string       `json:"limit_name"`
-	DecidedBy    string       `json:"decided_by"`
-	ShadowDenied bool         `json:"shadow_denied"`
-}
-
-func (j *decisionJSON) decision() policy.Decision {
-	return policy.Decision{
+// decisionFromJSON converts a decision of the HTTP API.
+func decisionFromJSON(j *web.Decision) policy.Decision {
+	d := policy.Decision{
 		Allowed: j.Allowed, Never: j.Never, Degraded: j.Degraded, Overage: j.Overage, ShadowDenied: j.ShadowDenied,
 		Limit: j.Limit, Remaining: j.Remaining, Policy: j.Policy, LimitName: j.LimitName, Unit: j.Unit, Node: j.Node,
-		RetryAfter: max(j.RetryAfter.Duration, j.Wait.Duration), ResetAfter: j.ResetAfter.Duration,
-		Window: j.Window.Duration, Denial: j.Denial,
+		ResetAfter: time.Duration(j.ResetAfter), Window: time.Duration(j.Window),
 		DecidedBy: enumByName[policy.DecidedBy](j.DecidedBy), Refusal: enumByName[policy.Refusal](j.Refusal),
 	}
-}
-
-type durationJSON struct{ time.Duration }
-
-func (d *durationJSON) UnmarshalText(text []byte) (err error) {
-	d.Duration, err = time.ParseDuration(string(text))
-	return err
+	if wait := cmp.Or(j.RetryAfter, j.Wait); wait != nil {
+		d.RetryAfter = time.Duration(*wait)
+	}
+	_ = d.Denial.UnmarshalText([]byte(j.Denial)) // an admission has none
+	return d
 }
 
 type enum interface {

@@ -1,6 +1,32 @@
 package door
 
-import "github.com/drossel-dev/drossel/bucket/policy"
+import (
+	"context"
+	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
+)
+
+// A Limiter decides the checks that listeners receive. A node implements it.
+type Limiter interface {
+	Check(ctx context.Context, req policy.Request) (policy.Decision, error)
+	CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result
+	CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result
+}
+
+// A Pauser pauses keys, as a node does. It must be safe for concurrent use.
+type Pauser interface {
+	// Pause denies the key of req for at least d, and returns the rest of its pause. Errors that are the
+	// caller's fault wrap a sentinel of package policy.
+	Pause(ctx context.Context, req policy.Request, d time.Duration) (time.Duration, error)
+}
+
+// A Resetter clears the usage of keys, as a node does. It must be safe for concurrent use.
+type Resetter interface {
+	// Reset clears the usage of the key that req names. Errors that are the caller's fault wrap a
+	// sentinel of package policy.
+	Reset(ctx context.Context, req policy.ResetRequest) (policy.ResetResult, error)
+}
 
 // A Call is a method of Limiter or Reservations. Its value names its span in a trace.
 type Call string

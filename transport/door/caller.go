@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"slices"
 )
 
 // The names of the listeners, as used in metric labels.
@@ -31,6 +32,13 @@ type Caller struct {
 	// Header returns the values of an HTTP header or gRPC metadata key, or nil if it is absent. The
 	// name is case-insensitive.
 	Header func(name string) []string
+}
+
+// IsForwarded reports whether a proxy has relayed a call with these headers, which then only seems to be local.
+func IsForwarded(header func(name string) []string) bool {
+	return slices.ContainsFunc([]string{"X-Forwarded-For", "Forwarded", "X-Real-Ip", "Via"}, func(name string) bool {
+		return len(header(name)) > 0
+	})
 }
 
 // Authenticate is a hook that decides whether a caller is admitted. It returns the context for the

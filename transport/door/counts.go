@@ -51,13 +51,6 @@ func (c *Counts) add(d *policy.Decision, err error) {
 	}
 }
 
-// A Limiter decides the checks that listeners receive. A node implements it.
-type Limiter interface {
-	Check(ctx context.Context, req policy.Request) (policy.Decision, error)
-	CheckBatch(ctx context.Context, reqs []policy.Request) []policy.Result
-	CheckTogether(ctx context.Context, reqs []policy.Request) []policy.Result
-}
-
 // Record counts and times a call that began at the Uptime start, and ends now. results are the node's, for
 // reqs. Each request of a batch is counted separately, and so are the refused ones that did not reach the node.
 func (c *Counts) Record(ctx context.Context, call Call, start time.Duration, reqs []policy.Request, results []policy.Result, refused int) {

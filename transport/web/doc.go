@@ -1,17 +1,8 @@
 // Package web serves checks and reservations as JSON over HTTP, along with health checks and metrics.
 //
-//	POST /v1/check         decide one request
-//	POST /v1/wait          the same, but queue as long as the policies allow, unless max_wait is set
-//	GET  /v1/stream        upgrades the connection, which then carries calls of /v1/check as lines
-//	POST /v1/check_batch   {"checks": [...]} returns {"results": [{"decision": ...} or {"error": ...}]}
-//	POST /v1/reserve       reserve tokens for a request whose cost is not known yet
-//	POST /v1/begin, /v1/extend, /v1/settle, /v1/cancel   update a reservation by its id
-//	POST /v1/pause, /v1/reset   deny a key for a while, or refill its limits
-//	ANY  /v1/auth          decide a gateway's request from its headers; /v1/auth/POLICY selects a policy
-//	ANY  /v1/auth/matching/PATH, /v1/auth/named/POLICY/PATH   the same, if the gateway appends the path
-//	GET  /livez, /readyz   liveness and readiness
-//	GET  /metrics          metrics, if configured
-//	GET  /openapi.json     the OpenAPI description of all routes, if configured
+// The routes are /v1/check, /v1/wait, /v1/check_batch and /v1/stream for checks; /v1/reserve, /v1/begin,
+// /v1/extend, /v1/settle and /v1/cancel for reservations; /v1/auth for gateways; /v1/pause and /v1/reset; and
+// /livez, /readyz, /metrics and /openapi.json. cmd/drossel/docs/reference/http-api.md describes them.
 //
 // Further routes are typed functions: see [Route]. Package cmd/drossel/admin serves those of operators.
 //

@@ -62,7 +62,7 @@ func Handler(n *node.Node, cfg Config) (http.Handler, error) {
 	})
 	protected := func(loopback bool) http.Handler {
 		return door.Handler(guard.Hook(access.Door{Loopback: loopback, Anonymous: func(c *door.Caller, needed access.Role) error {
-			if !loopback && (node.OffLoopback(c.Address) || isForwarded(c.Header)) {
+			if !loopback && (node.OffLoopback(c.Address) || door.IsForwarded(c.Header)) {
 				return errNoToken
 			}
 			return hosts.Check(c, needed, true) // the caller is on this machine
@@ -70,7 +70,7 @@ func Handler(n *node.Node, cfg Config) (http.Handler, error) {
 	}
 	onLoopback, exposed := protected(true), protected(false)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if listensOnLoopback(r) && !isForwarded(r.Header.Values) {
+		if listensOnLoopback(r) && !door.IsForwarded(r.Header.Values) {
 			onLoopback.ServeHTTP(w, r)
 		} else {
 			exposed.ServeHTTP(w, r)
@@ -101,10 +101,4 @@ func listensOnLoopback(r *http.Request) bool {
 	server, _ := r.Context().Value(http.ServerContextKey).(*http.Server)
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
 	return server != nil && local != nil && local.IP.IsLoopback() && (server.Addr == "" || !node.OffLoopback(server.Addr))
-}
-
-func isForwarded(header func(name string) []string) bool {
-	return slices.ContainsFunc([]string{"Forwarded", "X-Forwarded-For", "X-Real-Ip", "Via"}, func(name string) bool {
-		return len(header(name)) > 0
-	})
 }

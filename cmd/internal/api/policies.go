@@ -7,6 +7,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/review"
 	"github.com/drossel-dev/drossel/transport/access"
 	"github.com/drossel-dev/drossel/transport/web"
 )
@@ -100,6 +101,17 @@ func (a *Admin) apply(r *http.Request, in *ApplyRequest) (out node.Applied, err 
 		return a.Node.ApplyForced(ctx, name, *in.Text)
 	}
 	return a.Node.Apply(ctx, name, *in.Text)
+}
+
+const dataDirAdvice = "which a restart of all nodes would lose: start each node with its own --data-dir DIR, " +
+	"or with --data-dir none to accept that"
+
+// NeedsDataDir returns an error if set has state that a node without a data directory must not accept.
+func NeedsDataDir(set *policy.Set, hasUsageDir bool) error {
+	if reason := review.NeedsDisk(set, hasUsageDir); reason != "" {
+		return policy.ErrorFromText(policy.ErrInvalidPolicy, reason+", "+dataDirAdvice)
+	}
+	return nil
 }
 
 // RollbackRequest is the body of POST /v1/policies/rollback.
