@@ -29,11 +29,6 @@ type Result struct {
 	Warnings []Note
 }
 
-// Lossy reports whether some decisions differ from those of Envoy's service.
-func (r *Result) Lossy() bool {
-	return slices.ContainsFunc(r.Notes, func(n Note) bool { return n.ChangesDecisions })
-}
-
 // ErrTooLong is wrapped by Import's error if the result exceeds the maximum size of a policy file.
 var ErrTooLong = errors.New("the policies are too long")
 

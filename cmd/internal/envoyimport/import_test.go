@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -236,4 +237,9 @@ func FuzzImport(f *testing.F) {
 			}
 		}
 	})
+}
+
+// Lossy reports whether some decisions differ from those of Envoy's service.
+func (r *Result) Lossy() bool {
+	return slices.ContainsFunc(r.Notes, func(n Note) bool { return n.ChangesDecisions })
 }

@@ -129,7 +129,6 @@ func changeCustomer(cmd *cobra.Command, addr, id string, change policy.CustomerC
 
 func customerListCommand() *cobra.Command {
 	var addr, prefix string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "List customer records",
@@ -139,7 +138,7 @@ func customerListCommand() *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			out := output.WideWriter{Writer: cmd.OutOrStdout()}
 			rows := output.NewTable(out)
-			if !asJSON {
+			if !output.WantsJSON(cmd) {
 				fmt.Fprintln(rows, "CUSTOMER\tTIER\tBILLING DAY\tSTATUS")
 			}
 			for page, err := range customerPages(cmd.Context(), remote.Client{Addr: addr}, prefix) {
@@ -147,7 +146,7 @@ func customerListCommand() *cobra.Command {
 					return err
 				}
 				for _, c := range page {
-					if !asJSON {
+					if !output.WantsJSON(cmd) {
 						fmt.Fprintf(rows, "%s\t%s\t%s\t%s\n",
 							output.Printable(c.ID), output.Dash(output.Printable(c.Tier)), billingDayText(c.BillingDay),
 							customerStatus(c.Suspended))
@@ -164,7 +163,7 @@ func customerListCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&prefix, "prefix", "", "list only customers that start with `PREFIX`")
 	remote.AddAddrFlags(cmd, &addr)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
+	cmd.Flags().Bool("json", false, "print as JSON")
 	return cmd
 }
 
@@ -198,7 +197,6 @@ func customerPages(ctx context.Context, c remote.Client, prefix string) iter.Seq
 
 func customerGetCommand() *cobra.Command {
 	var addr string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "get ID",
 		Short: "Show a customer's plan, keys, usage and latest denials",
@@ -216,14 +214,14 @@ the users of their API keys. It consumes nothing. The customer need not have a r
 			if err := client.AskWithin(cmd.Context(), remote.SlowTimeout, http.MethodGet, path, nil, &c); err != nil {
 				return err
 			}
-			if asJSON {
+			if output.WantsJSON(cmd) {
 				return output.PrintJSON(cmd.OutOrStdout(), c)
 			}
 			return printCustomer(output.WideWriter{Writer: cmd.OutOrStdout()}, &c)
 		},
 	}
 	remote.AddAddrFlags(cmd, &addr)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
+	cmd.Flags().Bool("json", false, "print as JSON")
 	return cmd
 }
 

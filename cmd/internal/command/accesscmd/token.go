@@ -128,7 +128,7 @@ func reportTokenChange(out io.Writer, c *node.TokenChange) error {
 
 func tokenListCommand() *cobra.Command {
 	var addr string
-	var asJSON, all bool
+	var all bool
 	cmd := &cobra.Command{
 		Use:     "list",
 		Short:   "List access tokens and their permissions",
@@ -140,7 +140,7 @@ func tokenListCommand() *cobra.Command {
 				return err
 			}
 			out := output.TableWriter(cmd)
-			if len(list) == 0 && !asJSON {
+			if len(list) == 0 && !output.WantsJSON(cmd) {
 				_, err := fmt.Fprintln(out, "no tokens found: anyone who can reach a node has full access, "+
 					"unless it has an --admin-token-file")
 				return err
@@ -148,20 +148,16 @@ func tokenListCommand() *cobra.Command {
 			if !all {
 				list = slices.DeleteFunc(list, func(t access.Listed) bool { return !t.Revoked.IsZero() })
 			}
-			if asJSON {
-				return json.NewEncoder(out).Encode(list)
-			}
-			return printTokens(out, list)
+			return output.Show(cmd, list, printTokens)
 		},
 	}
 	cmd.Flags().BoolVar(&all, "all", false, "include revoked tokens")
-	remote.AddQueryFlags(cmd, &addr, &asJSON)
+	remote.AddQueryFlags(cmd, &addr)
 	return cmd
 }
 
 func tokenGetCommand() *cobra.Command {
 	var addr string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "get NAME",
 		Short: "Show an access token's permissions",
@@ -184,14 +180,14 @@ Exit codes: 0 found, even if it is revoked, 1 no such token, 2 no node answered.
 			if i := slices.IndexFunc(list, func(t access.Listed) bool { return t.Revoked.IsZero() }); i >= 0 {
 				found = list[i]
 			}
-			if asJSON {
+			if output.WantsJSON(cmd) {
 				return output.PrintJSON(cmd.OutOrStdout(), found)
 			}
 			return printTokens(output.WideWriter{Writer: cmd.OutOrStdout()}, []access.Listed{found})
 		},
 	}
 	remote.AddAddrFlags(cmd, &addr)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
+	cmd.Flags().Bool("json", false, "print as JSON")
 	return cmd
 }
 

@@ -26,7 +26,6 @@ func Check() *cobra.Command {
 	var addr, limit, burst, requestID string
 	var cost int64
 	var costs, attrs []string
-	var asJSON bool
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "check [POLICY [KEY]]",
@@ -62,10 +61,10 @@ is invalid, such as for an unknown policy.`,
 			if err := askWaiting(cmd.Context(), remote.Client{Addr: addr}, wait, "/v1/check", &req, &req, &d); err != nil {
 				return withFlagNames(err)
 			}
-			if err := d.print(cmd.OutOrStdout(), asJSON); err != nil {
+			if err := d.print(cmd.OutOrStdout(), output.WantsJSON(cmd)); err != nil {
 				return err
 			}
-			if d.Allowed && !asJSON && cost != 0 && tookNone(d.Unit, req.Costs) {
+			if d.Allowed && !output.WantsJSON(cmd) && cost != 0 && tookNone(d.Unit, req.Costs) {
 				how := d.Unit
 				if how == policy.Price { // a price is computed from other units
 					how = "output_tokens"
@@ -92,7 +91,7 @@ is invalid, such as for an unknown policy.`,
 	flags.StringVar(&limit, "limit", "", "inline `RATE` to use instead of the policy's limits, such as 10/min")
 	flags.StringVar(&burst, "burst", "", "burst `COUNT` for --limit (default: the count of the rate)")
 	flags.StringVar(&requestID, "request-id", "", "idempotency `KEY`: repeated checks with it are charged once")
-	flags.BoolVar(&asJSON, "json", false, "print the decision as JSON")
+	flags.Bool("json", false, "print the decision as JSON")
 	settings.CommandLineOnly(flags, "request-id")
 	return cmd
 }

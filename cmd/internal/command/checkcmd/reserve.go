@@ -22,7 +22,7 @@ func Reserve() *cobra.Command {
 	var addr, limit, burst, requestID string
 	var costs, attrs []string
 	var life time.Duration
-	var begin, asJSON bool
+	var begin bool
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "reserve POLICY [KEY...]",
@@ -55,7 +55,7 @@ is invalid.`,
 			if err := askWaiting(cmd.Context(), remote.Client{Addr: addr}, wait, "/v1/reserve", &req.Check, &req, &r); err != nil {
 				return withFlagNames(err)
 			}
-			if err := r.printReservation(cmd.OutOrStdout(), cmd.ErrOrStderr(), begin, asJSON); err != nil {
+			if err := r.printReservation(cmd.OutOrStdout(), cmd.ErrOrStderr(), begin, output.WantsJSON(cmd)); err != nil {
 				return err
 			}
 			if !r.Allowed {
@@ -79,7 +79,7 @@ is invalid.`,
 	flags.StringVar(&requestID, "request-id", "", "idempotency `KEY`: repeated calls with it reserve once")
 	flags.StringVar(&limit, "limit", "", "inline `RATE` to use instead of the policy's limits, such as 10/min")
 	flags.StringVar(&burst, "burst", "", "burst `COUNT` for --limit (default: the count of the rate)")
-	flags.BoolVar(&asJSON, "json", false, "print the reservation as JSON")
+	flags.Bool("json", false, "print the reservation as JSON")
 	settings.CommandLineOnly(flags, "cost", "request-id") // the cost of check is a number
 	return cmd
 }

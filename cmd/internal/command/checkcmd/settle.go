@@ -9,6 +9,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/settings"
 	"github.com/drossel-dev/drossel/transport/web"
@@ -18,7 +19,7 @@ import (
 func Settle() *cobra.Command {
 	var addr string
 	var used []string
-	var failed, asJSON bool
+	var failed bool
 	var served policy.Served
 	cmd := &cobra.Command{
 		Use:   "settle ID",
@@ -47,7 +48,7 @@ Exit codes: 0 settled, now or earlier, 2 otherwise.`,
 			if err != nil {
 				return err
 			}
-			return printSettlement(cmd.OutOrStdout(), s, asJSON)
+			return output.Show(cmd, s, printSettlement)
 		},
 	}
 	flags := cmd.Flags()
@@ -63,14 +64,13 @@ Exit codes: 0 settled, now or earlier, 2 otherwise.`,
 		"`COUNT` of the input_tokens that were written to the provider's cache")
 	flags.Int64Var(&served.CacheWrite1h, "cache-write-1h", 0, "`COUNT` of the written tokens that are kept for an hour")
 	settings.CommandLineOnly(flags, "failed", "model", "service-tier", "cache-read", "cache-write", "cache-write-1h")
-	flags.BoolVar(&asJSON, "json", false, "print as JSON")
+	flags.Bool("json", false, "print as JSON")
 	return cmd
 }
 
 // Cancel returns the command "drossel cancel".
 func Cancel() *cobra.Command {
 	var addr string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "cancel ID",
 		Short: "Cancel a reservation and refund its tokens",
@@ -87,7 +87,7 @@ Exit codes: 0 cancelled, 2 otherwise.`,
 				return err
 			}
 			text := "cancelled"
-			if asJSON {
+			if output.WantsJSON(cmd) {
 				text = string(answer)
 			}
 			_, err = fmt.Fprintln(cmd.OutOrStdout(), text)
@@ -95,14 +95,11 @@ Exit codes: 0 cancelled, 2 otherwise.`,
 		},
 	}
 	remote.AddAddrFlags(cmd, &addr)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
+	cmd.Flags().Bool("json", false, "print as JSON")
 	return cmd
 }
 
-func printSettlement(out io.Writer, s web.Settlement, asJSON bool) error {
-	if asJSON {
-		return json.NewEncoder(out).Encode(s)
-	}
+func printSettlement(out io.Writer, s web.Settlement) error {
 	text := "settled: " + formatAmounts(s.Used)
 	if len(s.Used) == 0 {
 		text = "settled"

@@ -2,7 +2,6 @@ package clustercmd
 
 import (
 	"bufio"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -39,7 +38,6 @@ counter is on only two nodes. An export lists what it omits.`,
 }
 
 func stateVerifyCommand() *cobra.Command {
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "verify PATH",
 		Short: "Check a data directory or a backup for damage",
@@ -54,18 +52,14 @@ Exit codes: 0 intact, 1 damaged, 2 unreadable.`,
 			if err != nil {
 				return cli.Unknown(err)
 			}
-			if asJSON {
-				err = json.NewEncoder(cmd.OutOrStdout()).Encode(sum)
-			} else {
-				_, err = io.WriteString(cmd.OutOrStdout(), formatSummary(sum))
-			}
+			err = output.ShowText(cmd, sum, formatSummary(sum))
 			if err == nil && len(sum.Damage) > 0 {
 				err = &cli.ExitError{Code: cli.ExitNo, Err: errors.New("damaged: " + strings.Join(sum.Damage, "; "))}
 			}
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
+	cmd.Flags().Bool("json", false, "print as JSON")
 	return cmd
 }
 

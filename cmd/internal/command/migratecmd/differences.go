@@ -2,7 +2,6 @@ package migratecmd
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -22,7 +21,6 @@ import (
 // Differences returns the command "drossel differences".
 func Differences() *cobra.Command {
 	var addr string
-	var asJSON bool
 	var top int
 	cmd := &cobra.Command{
 		Use:   "differences",
@@ -53,25 +51,22 @@ Exit codes: 0 all decisions agree, 1 some differ, 2 unknown.`,
 				return cli.Unknown(errors.New("this node has no old rate limit service to compare with: " +
 					"start it with --envoy-old HOST:PORT"))
 			}
-			return showDifferences(output.TableWriter(cmd), &d, top, asJSON)
+			return showDifferences(cmd, &d, top)
 		},
 	}
-	remote.AddQueryFlags(cmd, &addr, &asJSON)
+	remote.AddQueryFlags(cmd, &addr)
 	cmd.Flags().IntVar(&top, "top", 20, "`NUMBER` of keys to list, by most differences; --json lists all")
 	return cmd
 }
 
-func showDifferences(out io.Writer, d *server.Differences, top int, asJSON bool) error {
+func showDifferences(cmd *cobra.Command, d *server.Differences, top int) error {
 	var agreed, differ uint64
 	for i := range d.Policies {
 		agreed += d.Policies[i].Agreed
 		differ += d.Policies[i].OldDenied + d.Policies[i].DrosselDenied
 	}
-	if asJSON {
-		if err := json.NewEncoder(out).Encode(d); err != nil {
-			return err
-		}
-	} else if err := printDifferences(out, d, top); err != nil {
+	show := func(out io.Writer, d *server.Differences) error { return printDifferences(out, d, top) }
+	if err := output.Show(cmd, d, show); err != nil {
 		return err
 	}
 	switch {

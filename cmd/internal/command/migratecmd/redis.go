@@ -36,7 +36,6 @@ const surveyTimeout = 30 * time.Second
 
 func redisInspectCommand() *cobra.Command {
 	var url, caFile string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "inspect [URL]",
 		Short: "Check whether the clients of a Redis would work with Drossel",
@@ -55,11 +54,7 @@ Exit codes: 0 everything would work, 1 something would be rejected, 2 unknown.`,
 			if err != nil {
 				return err
 			}
-			if asJSON {
-				err = json.NewEncoder(cmd.OutOrStdout()).Encode(report)
-			} else {
-				_, err = fmt.Fprint(cmd.OutOrStdout(), report)
-			}
+			err = output.ShowText(cmd, report, fmt.Sprint(report))
 			switch {
 			case err == nil && report.Refuses():
 				return &cli.ExitError{Code: cli.ExitNo}
@@ -73,7 +68,7 @@ Exit codes: 0 everything would work, 1 something would be rejected, 2 unknown.`,
 		"`URL` of the Redis; set DROSSEL_REDIS_URL to keep a password off the command line")
 	cmd.Flags().StringVar(&caFile, "redis-ca", "",
 		"CA bundle `FILE` (PEM) used to verify the server (default: the system's CAs)")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
+	cmd.Flags().Bool("json", false, "print as JSON")
 	return cmd
 }
 
@@ -98,7 +93,6 @@ func inspectRedis(ctx context.Context, url, caFile string) (*redismove.Report, e
 }
 
 func redisScriptsCommand() *cobra.Command {
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:     "scripts",
 		Short:   "List the libraries and versions that the Redis listener knows",
@@ -106,7 +100,7 @@ func redisScriptsCommand() *cobra.Command {
 		Example: "  drossel redis scripts --wide",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if asJSON {
+			if output.WantsJSON(cmd) {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(resp.Scripts())
 			}
 			t := output.NewTable(output.TableWriter(cmd))
@@ -122,6 +116,6 @@ func redisScriptsCommand() *cobra.Command {
 		},
 	}
 	output.AddWideFlag(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
+	cmd.Flags().Bool("json", false, "print as JSON")
 	return cmd
 }

@@ -3,7 +3,6 @@ package monitorcmd
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -24,8 +23,8 @@ import (
 
 // auditFlags holds the flags of drossel audit.
 type auditFlags struct {
-	addr, since    string
-	asJSON, follow bool
+	addr, since string
+	follow      bool
 }
 
 // Audit returns the command "drossel audit".
@@ -61,7 +60,7 @@ Exit codes: 0 all nodes answered, 2 some did not, and are listed.`,
 		"show changes since this `TIME`: an age such as 12h or 30d, or a date such as 2026-01-31 or "+
 			"2026-01-31T08:00:00Z")
 	flags.BoolVar(&f.follow, "follow", false, "keep running, and print new changes")
-	remote.AddQueryFlags(cmd, &f.addr, &f.asJSON)
+	remote.AddQueryFlags(cmd, &f.addr)
 	return cmd
 }
 
@@ -98,7 +97,7 @@ type recordID struct {
 func (f *auditFlags) run(cmd *cobra.Command, since time.Time) error {
 	out := output.TableWriter(cmd)
 	show := printChanges
-	if f.asJSON {
+	if output.WantsJSON(cmd) {
 		show = jsonChanges
 	}
 	shown := make(map[recordID]bool)
@@ -184,10 +183,8 @@ func missingAuditError(missing map[string]string) error {
 }
 
 func jsonChanges(out io.Writer, records []node.AuditRecord) error {
-	to := json.NewEncoder(out)
-	to.SetEscapeHTML(false)
 	for i := range records {
-		if err := to.Encode(&records[i]); err != nil {
+		if err := output.PrintJSON(out, &records[i]); err != nil {
 			return err
 		}
 	}

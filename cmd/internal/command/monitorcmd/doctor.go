@@ -1,9 +1,7 @@
 package monitorcmd
 
 import (
-	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"strings"
 	"time"
@@ -22,7 +20,6 @@ import (
 // Doctor returns the command "drossel doctor".
 func Doctor() *cobra.Command {
 	var addr string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Diagnose problems in a cluster",
@@ -51,18 +48,17 @@ Exit codes: 0 no problems or warnings, 1 at least one, 2 the node could not tell
 			if r.Summary == "" {
 				return cli.Unknown(fmt.Errorf("unexpected response from %s: is it the --http address of a node?", addr))
 			}
-			return showFindings(cmd, r, policyLines(r)+chargeLines(r), asJSON)
+			return showFindings(cmd, r, policyLines(r)+chargeLines(r))
 		},
 	}
 	remote.AddAddrFlags(cmd, &addr)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
+	cmd.Flags().Bool("json", false, "print as JSON")
 	cmd.AddCommand(doctorServeCommand())
 	return cmd
 }
 
 func doctorServeCommand() *cobra.Command {
 	var opts server.Options
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "serve",
 		Short: "Diagnose why a node on this machine cannot start or join",
@@ -80,21 +76,17 @@ unreadable.`,
 			if err := cmd.Context().Err(); err != nil { // an interrupted probe is not a finding
 				return cli.Unknown(err)
 			}
-			return showFindings(cmd, doctor.OfMachine(m), "", asJSON)
+			return showFindings(cmd, doctor.OfMachine(m), "")
 		},
 	}
 	opts.AddFlags(cmd)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
+	cmd.Flags().Bool("json", false, "print as JSON")
 	return cmd
 }
 
 // showFindings prints a report, and returns its exit code. appendix follows the text form.
-func showFindings(cmd *cobra.Command, r doctor.Report, appendix string, asJSON bool) (err error) {
-	if asJSON {
-		err = json.NewEncoder(cmd.OutOrStdout()).Encode(r)
-	} else {
-		_, err = io.WriteString(cmd.OutOrStdout(), findingsText(r)+appendix)
-	}
+func showFindings(cmd *cobra.Command, r doctor.Report, appendix string) error {
+	err := output.ShowText(cmd, r, findingsText(r)+appendix)
 	switch {
 	case err != nil:
 		return cli.Unknown(err)

@@ -1,7 +1,6 @@
 package monitorcmd
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"strings"
@@ -17,7 +16,6 @@ import (
 // Leases returns the command "drossel leases".
 func Leases() *cobra.Command {
 	var addr string
-	var asJSON bool
 	var top int
 	cmd := &cobra.Command{
 		Use:   "leases",
@@ -46,11 +44,7 @@ Exit codes: 0 all members answered, 1 some did not, 2 the node did not answer.`,
 				return err
 			}
 			s.Limit(top)
-			show := printLeases
-			if asJSON {
-				show = func(out io.Writer, s *node.LeasesStatus) error { return json.NewEncoder(out).Encode(s) }
-			}
-			if err := show(output.TableWriter(cmd), &s); err != nil {
+			if err := output.Show(cmd, &s, printLeases); err != nil {
 				return err
 			}
 			for _, m := range s.Members {
@@ -62,7 +56,7 @@ Exit codes: 0 all members answered, 1 some did not, 2 the node did not answer.`,
 			return nil
 		},
 	}
-	remote.AddQueryFlags(cmd, &addr, &asJSON)
+	remote.AddQueryFlags(cmd, &addr)
 	cmd.Flags().IntVar(&top, "top", 20, "`NUMBER` of keys to list, by most leased tokens")
 	return cmd
 }

@@ -1,7 +1,6 @@
 package monitorcmd
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
@@ -29,7 +28,6 @@ func Members() *cobra.Command {
 
 func membersListCommand() *cobra.Command {
 	var addr string
-	var asJSON bool
 	var expect int
 	cmd := &cobra.Command{
 		Use:   "list",
@@ -69,13 +67,7 @@ acknowledge each other and an owner for every partition, so scripts can wait for
 			if err != nil {
 				return err
 			}
-			show := printMembers
-			if asJSON {
-				show = func(out io.Writer, members []node.MemberStatus) error {
-					return json.NewEncoder(out).Encode(members)
-				}
-			}
-			if err := show(output.TableWriter(cmd), members); err != nil {
+			if err := output.Show(cmd, members, printMembers); err != nil {
 				return err
 			}
 			if wrong := unhealthy(members, expect); wrong != "" {
@@ -84,14 +76,13 @@ acknowledge each other and an owner for every partition, so scripts can wait for
 			return nil
 		},
 	}
-	remote.AddQueryFlags(cmd, &addr, &asJSON)
+	remote.AddQueryFlags(cmd, &addr)
 	cmd.Flags().IntVar(&expect, "expect", 0, "fail unless the cluster is healthy with this `NUMBER` of members")
 	return cmd
 }
 
 func membersGetCommand() *cobra.Command {
 	var addr string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "get NAME",
 		Short: "Show one member's state",
@@ -109,14 +100,14 @@ Exit codes: 0 found, whatever its state, 1 no such member, 2 the node did not an
 			switch {
 			case i < 0:
 				return fmt.Errorf("no member is named %q: see drossel members list", args[0])
-			case asJSON:
+			case output.WantsJSON(cmd):
 				return output.PrintJSON(cmd.OutOrStdout(), members[i])
 			}
 			return printMembers(output.WideWriter{Writer: cmd.OutOrStdout()}, members[i:i+1])
 		},
 	}
 	remote.AddAddrFlags(cmd, &addr)
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
+	cmd.Flags().Bool("json", false, "print as JSON")
 	return cmd
 }
 

@@ -1,7 +1,6 @@
 package monitorcmd
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
@@ -18,7 +17,6 @@ import (
 // Ring returns the command "drossel ring".
 func Ring() *cobra.Command {
 	var addr string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "ring",
 		Short: "Show how partitions are distributed and have moved",
@@ -37,13 +35,10 @@ and the moves since it started.
 			if err != nil {
 				return err
 			}
-			if asJSON {
-				return json.NewEncoder(cmd.OutOrStdout()).Encode(r)
-			}
-			return printRing(output.TableWriter(cmd), &r)
+			return output.Show(cmd, &r, printRing)
 		},
 	}
-	remote.AddQueryFlags(cmd, &addr, &asJSON)
+	remote.AddQueryFlags(cmd, &addr)
 	cmd.AddCommand(partitionsCommand())
 	return cmd
 }
@@ -99,7 +94,6 @@ func formatMove(m *node.PartitionMove) string {
 
 func partitionsCommand() *cobra.Command {
 	var addr string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "partitions",
 		Short: "List all partitions",
@@ -119,13 +113,10 @@ func partitionsCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if asJSON {
-				return json.NewEncoder(cmd.OutOrStdout()).Encode(all)
-			}
-			return printPartitions(output.TableWriter(cmd), all)
+			return output.Show(cmd, all, printPartitions)
 		},
 	}
-	remote.AddQueryFlags(cmd, &addr, &asJSON)
+	remote.AddQueryFlags(cmd, &addr)
 	return cmd
 }
 

@@ -25,7 +25,7 @@ import (
 // Top returns the command "drossel top".
 func Top() *cobra.Command {
 	var addr string
-	var once, asJSON bool
+	var once bool
 	var s topScreen
 	cmd := &cobra.Command{
 		Use:   "top [POLICY]",
@@ -52,7 +52,7 @@ figures once.
 				return err
 			}
 			switch s.show(o); {
-			case asJSON:
+			case output.WantsJSON(cmd):
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(o)
 			case once || !term.IsTerminal(int(os.Stdin.Fd())) || !term.IsTerminal(int(os.Stdout.Fd())):
 				s.print(output.TableWriter(cmd))
@@ -61,7 +61,7 @@ figures once.
 			return s.runInTerminal(cmd.Context(), remote.Client{Addr: addr})
 		},
 	}
-	remote.AddQueryFlags(cmd, &addr, &asJSON)
+	remote.AddQueryFlags(cmd, &addr)
 	cmd.Flags().BoolVar(&once, "once", false, "print the figures once and exit")
 	cmd.Flags().BoolVar(&s.hide, "hide-keys", false, "show hashes instead of keys, for screen sharing")
 	return cmd

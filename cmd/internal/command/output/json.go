@@ -33,6 +33,22 @@ func PrintJSON(out io.Writer, v any) error {
 	return encoder.Encode(v)
 }
 
+// Show prints v as JSON if --json is set, and otherwise with print, whose tables obey --wide.
+func Show[T any](cmd *cobra.Command, v T, print func(io.Writer, T) error) error {
+	if WantsJSON(cmd) {
+		return json.NewEncoder(cmd.OutOrStdout()).Encode(v)
+	}
+	return print(TableWriter(cmd), v)
+}
+
+// ShowText is like Show for a text that is complete.
+func ShowText(cmd *cobra.Command, v any, text string) error {
+	return Show(cmd, v, func(out io.Writer, _ any) error {
+		_, err := io.WriteString(out, text)
+		return err
+	})
+}
+
 // PrintResult prints v if --json is set, and the formatted text otherwise.
 func PrintResult(cmd *cobra.Command, v any, format string, args ...any) error {
 	if WantsJSON(cmd) {

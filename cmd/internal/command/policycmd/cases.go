@@ -9,11 +9,12 @@ import (
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/cases"
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
+	"github.com/drossel-dev/drossel/cmd/internal/command/output"
 	"github.com/drossel-dev/drossel/node/review"
 )
 
 func policyTestCommand() *cobra.Command {
-	var verbose, asJSON bool
+	var verbose bool
 	cmd := &cobra.Command{
 		Use:   "test FILE...",
 		Short: "Run policy test cases in virtual time",
@@ -53,7 +54,7 @@ Exit codes: 0 all passed, 1 a step failed or a file is invalid, 2 a file is unre
 				}
 			}
 			print := func() error { return report.WriteText(cmd.OutOrStdout(), verbose) }
-			if asJSON {
+			if output.WantsJSON(cmd) {
 				print = func() error { return report.WriteJSON(cmd.OutOrStdout()) }
 			}
 			if err := print(); err != nil {
@@ -66,7 +67,7 @@ Exit codes: 0 all passed, 1 a step failed or a file is invalid, 2 a file is unre
 		},
 	}
 	cmd.Flags().BoolVar(&verbose, "verbose", false, "also print the steps that pass")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print the result as JSON, with all steps")
+	cmd.Flags().Bool("json", false, "print the result as JSON, with all steps")
 	return cmd
 }
 

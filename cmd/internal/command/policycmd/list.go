@@ -24,7 +24,6 @@ type listedPolicy struct {
 
 func policyListCommand() *cobra.Command {
 	var addr string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "List the policies in effect",
@@ -49,7 +48,7 @@ definitions, run drossel policy get.`,
 				}
 				rows = listPolicies(set)
 			}
-			if asJSON || len(rows) == 0 {
+			if output.WantsJSON(cmd) || len(rows) == 0 {
 				return output.PrintResult(cmd, rows, "no policies found\n")
 			}
 			t := output.NewTable(output.TableWriter(cmd))
@@ -61,7 +60,7 @@ definitions, run drossel policy get.`,
 			return t.Flush()
 		},
 	}
-	remote.AddQueryFlags(cmd, &addr, &asJSON)
+	remote.AddQueryFlags(cmd, &addr)
 	return cmd
 }
 

@@ -7,9 +7,9 @@ import (
 )
 
 // AddQueryFlags adds the flags of a command that queries a node and prints a table.
-func AddQueryFlags(cmd *cobra.Command, addr *string, asJSON *bool) {
+func AddQueryFlags(cmd *cobra.Command, addr *string) {
 	AddAddrFlags(cmd, addr)
-	cmd.Flags().BoolVar(asJSON, "json", false, "print as JSON")
+	cmd.Flags().Bool("json", false, "print as JSON")
 	output.AddWideFlag(cmd)
 }
 

@@ -28,7 +28,6 @@ func Meter() *cobra.Command {
 
 func meterVerifyCommand() *cobra.Command {
 	var from, until string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "verify PATH...",
 		Short: "Total usage events by customer, and find duplicates and gaps",
@@ -60,7 +59,7 @@ is unreadable.`,
 				}
 			}
 			r := v.Report()
-			if err := printReport(cmd.OutOrStdout(), &r, asJSON); err != nil {
+			if err := printReport(cmd.OutOrStdout(), &r, output.WantsJSON(cmd)); err != nil {
 				return err
 			}
 			if err := strandedIn(paths); err != nil {
@@ -74,7 +73,7 @@ is unreadable.`,
 	cmd.Flags().StringVar(&from, "from", "",
 		"count only events from this `TIME` on: 2026-11-01 (UTC), or 2026-11-01T00:00:00+01:00")
 	cmd.Flags().StringVar(&until, "until", "", "count only events before this `TIME`")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
+	cmd.Flags().Bool("json", false, "print as JSON")
 	return cmd
 }
 

@@ -26,7 +26,7 @@ import (
 func meterReportCommand() *cobra.Command {
 	var addr string
 	var by []string
-	var asJSON, asCSV, unusual bool
+	var asCSV, unusual bool
 	cmd := &cobra.Command{
 		Use:   "report POLICY",
 		Short: "Show usage by customer, day and model",
@@ -56,7 +56,7 @@ Exit codes: 0 the totals are complete, 1 they are partial, 2 no report.`,
 			switch out := cmd.OutOrStdout(); {
 			case err != nil:
 				return cli.Unknown(err)
-			case asJSON:
+			case output.WantsJSON(cmd):
 				err = json.NewEncoder(out).Encode(r)
 			case unusual:
 				err = printUnusual(out, &r, asCSV)
@@ -78,7 +78,7 @@ Exit codes: 0 the totals are complete, 1 they are partial, 2 no report.`,
 	flags.String("until", "", "`DATE` after the last day (default: the start of next month)")
 	flags.String("subject", "", "report only this `CUSTOMER`")
 	flags.StringSliceVar(&by, "by", []string{"subject"}, "`COLUMNS` to group by: day, subject, model")
-	flags.BoolVar(&asJSON, "json", false, "print as JSON")
+	flags.Bool("json", false, "print as JSON")
 	flags.BoolVar(&asCSV, "csv", false, "print as CSV, without the total")
 	flags.BoolVar(&unusual, "unusual", false, "list the customers who are far above their own recent days")
 	cmd.MarkFlagsMutuallyExclusive("unusual", "by")

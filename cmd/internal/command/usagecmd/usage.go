@@ -20,7 +20,6 @@ import (
 func Usage() *cobra.Command {
 	var addr string
 	var attributes []string
-	var asJSON bool
 	cmd := &cobra.Command{
 		Use:   "usage POLICY [KEY...]",
 		Short: "Show how much of their limits a customer has used",
@@ -44,7 +43,7 @@ drossel meter verify instead.`,
 			if err := client.Ask(cmd.Context(), http.MethodGet, "/v1/usage?"+query.Encode(), nil, &u); err != nil {
 				return err
 			}
-			if asJSON {
+			if output.WantsJSON(cmd) {
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(u)
 			}
 			err := PrintUsage(output.TableWriter(cmd), u)
@@ -61,7 +60,7 @@ drossel meter verify instead.`,
 	remote.AddAddrFlags(cmd, &addr)
 	output.AddWideFlag(cmd)
 	cmd.Flags().StringArrayVar(&attributes, "attr", nil, "request attribute, as `NAME=VALUE`; may be repeated")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print as JSON")
+	cmd.Flags().Bool("json", false, "print as JSON")
 	return cmd
 }
 
