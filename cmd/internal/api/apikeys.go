@@ -147,7 +147,8 @@ type APIKeyRequest struct {
 func (in *APIKeyRequest) change() (c policy.APIKeyChange, err error) {
 	c = policy.APIKeyChange{User: in.User, Tenant: in.Tenant, Tier: in.Tier, Name: in.Name}
 	if in.ExpiresAt != nil {
-		if c.ExpiresAt = new(time.Time); *in.ExpiresAt != "" {
+		c.ExpiresAt = new(time.Time)
+		if *in.ExpiresAt != "" {
 			*c.ExpiresAt, err = parseExpiry(in.ExpiresAt)
 		}
 	}

@@ -66,7 +66,8 @@ func applyBatch[Item, Change any](
 		if err == nil {
 			change, err = convert(item)
 		}
-		if errs[i] = err; err == nil {
+		errs[i] = err
+		if err == nil {
 			changes = append(changes, change)
 		}
 	}

@@ -123,7 +123,8 @@ func (in *overrideItem) change() (k policy.KeyLimits, err error) {
 	if slices.Contains(in.Parts, nil) {
 		return k, invalid("a part of the key is null")
 	}
-	if k.Policy = *in.Policy; in.Key != nil {
+	k.Policy = *in.Policy
+	if in.Key != nil {
 		k.Key = *in.Key
 	} else {
 		k.Parts = convertAll(in.Parts, func(part **string) string { return **part })

@@ -35,8 +35,8 @@ func pageQuery(r *http.Request, filters ...string) (q policy.KeyQuery, err error
 		case !slices.Contains(filters, name):
 			return q, invalid("unknown parameter %.40q: want %s, after and most", name, strings.Join(filters, ", "))
 		case name == "hash":
-			hash, err := parseHash(value)
-			if q.Hash = &hash; err != nil {
+			q.Hash = new(policy.KeyHash)
+			if *q.Hash, err = parseHash(value); err != nil {
 				return q, err
 			}
 		case identifiers[name] == nil:
