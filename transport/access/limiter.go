@@ -33,7 +33,9 @@ var errReserved = fmt.Errorf("%w: the policy %s is reserved for access tokens", 
 //
 // Checks beyond a token's rate are denied instead of failing with an error. Many callers fail open,
 // so an error would let anyone who floods such a caller disable all its limits.
-func Enforce(ctx context.Context, n door.Limiter, call door.Call, reqs []policy.Request, refusals *door.Refusals) []policy.Request {
+func Enforce(
+	ctx context.Context, n door.Limiter, call door.Call, reqs []policy.Request, refusals *door.Refusals,
+) []policy.Request {
 	if call.IsUpdate() || len(reqs) == 0 { // an update needs the ID of a reservation, which was permitted
 		return reqs
 	}

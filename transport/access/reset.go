@@ -64,5 +64,6 @@ func (c Changes) permit(ctx context.Context, req policy.Request) error {
 		return rejection.Err
 	}
 	token := ctx.Value(callerKey{}).(*caller).entry
-	return fmt.Errorf("%w: access token %q exceeds its rate limit of %s: retry later", policy.ErrUnavailable, token.Name, token.Rate)
+	return fmt.Errorf("%w: access token %q exceeds its rate limit of %s: retry later",
+		policy.ErrUnavailable, token.Name, token.Rate)
 }

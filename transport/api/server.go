@@ -118,7 +118,10 @@ func (s *server) CheckBatch(
 		reqs = append(reqs, req)
 		indexes = append(indexes, i)
 	}
-	results := s.decide(ctx, reqs)
+	var results []policy.Result
+	if len(reqs) > 0 {
+		results = s.lim.CheckBatch(ctx, reqs)
+	}
 	if len(results) != len(reqs) {
 		err := fmt.Errorf("the limiter answered %d of %d checks", len(results), len(reqs))
 		return nil, s.status(ctx, err)
@@ -157,14 +160,6 @@ func (s *server) deferWait(req *policy.Request) *drosselv1.Deferred {
 	}
 	req.MaxWait = 0
 	return nil
-}
-
-// decide passes reqs to the limiter, unless reqs is empty.
-func (s *server) decide(ctx context.Context, reqs []policy.Request) []policy.Result {
-	if len(reqs) == 0 {
-		return nil
-	}
-	return s.lim.CheckBatch(ctx, reqs)
 }
 
 // internalErrorAdvice ends the log message about an internal error.

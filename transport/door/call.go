@@ -55,7 +55,9 @@ type Refusals struct {
 
 // Refuse gives result to the pending requests that isRefused selects, or to all if that is nil. It returns
 // the requests that are still pending.
-func (r *Refusals) Refuse(pending []policy.Request, isRefused func(policy.Request) bool, result policy.Result) []policy.Request {
+func (r *Refusals) Refuse(
+	pending []policy.Request, isRefused func(policy.Request) bool, result policy.Result,
+) []policy.Request {
 	if r.results == nil {
 		r.results, r.pending = make([]policy.Result, len(pending)), make([]int, len(pending))
 		for i := range r.pending {

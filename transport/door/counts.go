@@ -53,7 +53,9 @@ func (c *Counts) add(d *policy.Decision, err error) {
 
 // Record counts and times a call that began at the Uptime start, and ends now. results are the node's, for
 // reqs. Each request of a batch is counted separately, and so are the refused ones that did not reach the node.
-func (c *Counts) Record(ctx context.Context, call Call, start time.Duration, reqs []policy.Request, results []policy.Result, refused int) {
+func (c *Counts) Record(
+	ctx context.Context, call Call, start time.Duration, reqs []policy.Request, results []policy.Result, refused int,
+) {
 	if call.IsUpdate() {
 		c.addUpdate(call, results)
 		c.observe(ctx, start)

@@ -116,7 +116,8 @@ func (a *Admin) storeAPIKeys(ctx context.Context, keys []policy.APIKey) []policy
 	var wholeAt, expiryAt []int
 	for i, k := range keys {
 		if isExpiryAlone(k) {
-			expiries, expiryAt = append(expiries, policy.APIKeyChange{Hash: k.Hash, ExpiresAt: &k.ExpiresAt}), append(expiryAt, i)
+			expiries = append(expiries, policy.APIKeyChange{Hash: k.Hash, ExpiresAt: &k.ExpiresAt})
+			expiryAt = append(expiryAt, i)
 		} else {
 			whole, wholeAt = append(whole, k), append(wholeAt, i)
 		}

@@ -131,14 +131,16 @@ func (l *listener) serveMany(
 	return l.finish(&c, admitted, decided)
 }
 
-// serveOne serves a call of door.Reservations. An update has an empty request, and counts as one check.
+// serveOne serves a call of door.Reservations. It may clear the MaxWait of req before it calls do.
+// An update has an empty request, and counts as one check.
 func (l *listener) serveOne(
-	ctx context.Context, kind door.Call, req policy.Request, do func(context.Context, policy.Request) (policy.Reservation, error),
+	ctx context.Context, kind door.Call, req *policy.Request, do func(context.Context) (policy.Reservation, error),
 ) (r policy.Reservation, err error) {
-	c, admitted := l.admit(ctx, kind, []policy.Request{req})
+	c, admitted := l.admit(ctx, kind, []policy.Request{*req})
 	defer l.release(&c)
 	if len(admitted) > 0 {
-		r, err = do(c.ctx, admitted[0])
+		req.MaxWait = admitted[0].MaxWait
+		r, err = do(c.ctx)
 	}
 	result := &l.finish(&c, admitted, []policy.Result{{Decision: r.Decision, Err: err}}[:len(admitted)])[0]
 	r.Decision = result.Decision
@@ -147,38 +149,37 @@ func (l *listener) serveOne(
 
 // Reserve implements door.Reservations.
 func (l *listener) Reserve(ctx context.Context, r policy.ReserveRequest) (policy.Reservation, error) {
-	return l.serveOne(ctx, door.Reserve, r.Request, func(ctx context.Context, req policy.Request) (policy.Reservation, error) {
-		r.Request = req
+	return l.serveOne(ctx, door.Reserve, &r.Request, func(ctx context.Context) (policy.Reservation, error) {
 		return l.node.Reserve(ctx, r)
 	})
 }
 
 // Begin implements door.Reservations.
 func (l *listener) Begin(ctx context.Context, id string) (policy.Reservation, error) {
-	return l.serveOne(ctx, door.Begin, policy.Request{}, func(ctx context.Context, _ policy.Request) (policy.Reservation, error) {
+	return l.serveOne(ctx, door.Begin, new(policy.Request), func(ctx context.Context) (policy.Reservation, error) {
 		return l.node.Begin(ctx, id)
 	})
 }
 
 // Extend implements door.Reservations.
 func (l *listener) Extend(ctx context.Context, id string, to map[string]int64) (policy.Reservation, error) {
-	return l.serveOne(ctx, door.Extend, policy.Request{}, func(ctx context.Context, _ policy.Request) (policy.Reservation, error) {
+	return l.serveOne(ctx, door.Extend, new(policy.Request), func(ctx context.Context) (policy.Reservation, error) {
 		return l.node.Extend(ctx, id, to)
 	})
 }
 
 // Settle implements door.Reservations.
 func (l *listener) Settle(ctx context.Context, id string, used map[string]int64) (s policy.Settlement, err error) {
-	_, err = l.serveOne(ctx, door.Settle, policy.Request{}, func(ctx context.Context, _ policy.Request) (r policy.Reservation, err error) {
+	_, err = l.serveOne(ctx, door.Settle, new(policy.Request), func(ctx context.Context) (policy.Reservation, error) {
 		s, err = l.node.Settle(ctx, id, used)
-		return r, err
+		return policy.Reservation{}, err
 	})
 	return s, err
 }
 
 // Cancel implements door.Reservations.
 func (l *listener) Cancel(ctx context.Context, id string) error {
-	_, err := l.serveOne(ctx, door.Cancel, policy.Request{}, func(ctx context.Context, _ policy.Request) (policy.Reservation, error) {
+	_, err := l.serveOne(ctx, door.Cancel, new(policy.Request), func(ctx context.Context) (policy.Reservation, error) {
 		return policy.Reservation{}, l.node.Cancel(ctx, id)
 	})
 	return err

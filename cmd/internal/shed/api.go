@@ -84,9 +84,11 @@ type Entry struct {
 	began  time.Duration
 }
 
-// Enter returns the requests of a call that the node has room for, and adds the others to refusals. A nil API
-// refuses nothing, and neither does any refuse the update of a reservation.
-func (a *API) Enter(ctx context.Context, call door.Call, reqs []policy.Request, refusals *door.Refusals) (Entry, []policy.Request) {
+// Enter returns the requests of a call that the node has room for, and adds the others to refusals. It never
+// refuses the update of a reservation, and a nil API refuses nothing.
+func (a *API) Enter(
+	ctx context.Context, call door.Call, reqs []policy.Request, refusals *door.Refusals,
+) (Entry, []policy.Request) {
 	if a == nil || call.IsUpdate() || slices.ContainsFunc(reqs, a.mayWait) {
 		return Entry{}, reqs
 	}

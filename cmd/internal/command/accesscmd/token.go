@@ -1,7 +1,6 @@
 package accesscmd
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -74,12 +73,7 @@ or none answered.`,
 			if err != nil {
 				return err
 			}
-			out := cmd.OutOrStdout()
-			if output.WantsJSON(cmd) {
-				if err := json.NewEncoder(out).Encode(created); err != nil {
-					return err
-				}
-			} else if _, err := fmt.Fprintln(out, created.Token); err != nil {
+			if err := output.ShowText(cmd, created, created.Token+"\n"); err != nil {
 				return fmt.Errorf("the token was created but could not be printed: revoke it: %w", err)
 			}
 			if created.First {
