@@ -163,6 +163,7 @@ func TestLeave(t *testing.T) {
 
 // TestCloseWithoutLeave: a member that ends like a crash says so in its log, and what to do. One that has left does not.
 func TestCloseWithoutLeave(t *testing.T) {
+	machine.Sweep(t)
 	logs := make([]bytes.Buffer, 3)
 	nodes := realCluster(t, len(logs), func(i int, c *Config) {
 		c.Logger = slog.New(slog.NewTextHandler(&logs[i], nil))
@@ -184,6 +185,7 @@ func TestCloseWithoutLeave(t *testing.T) {
 // TestLateSeed starts a node before its seed. The node serves alone, with the whole limit as its local share,
 // and joins when the seed starts.
 func TestLateSeed(t *testing.T) {
+	machine.Sweep(t)
 	l, err := net.Listen("tcp", "127.77.0.1:0") // an address where nothing else takes the port in between
 	if err != nil {
 		t.Fatal(err)

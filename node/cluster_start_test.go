@@ -8,10 +8,13 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 // Nodes that name each other as seeds do not wait for JoinTimeout, and log what they wait for.
 func TestMutualSeedsStartPromptly(t *testing.T) {
+	machine.Sweep(t)
 	var seeds []string
 	for _, ip := range []string{"127.77.1.1", "127.77.1.2", "127.77.1.3"} { // nothing else takes their ports
 		l, err := net.Listen("tcp", ip+":0")

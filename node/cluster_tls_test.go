@@ -66,6 +66,7 @@ func TestSetSecret(t *testing.T) {
 
 // TestSecretIsAudited: the record of changes has each step by which the secret is replaced, with the file that has it, and no secret.
 func TestSecretIsAudited(t *testing.T) {
+	machine.Sweep(t)
 	raw := []byte("0123456789abcdef")
 	file := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(file, raw, 0o600); err != nil {

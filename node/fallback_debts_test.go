@@ -42,6 +42,7 @@ func remaining(t testing.TB, n *Node, req policy.Request) int64 {
 
 // TestDebtsAreCharged: what a failure rule has admitted at one node is subtracted from the bucket, wherever that is.
 func TestDebtsAreCharged(t *testing.T) {
+	machine.Sweep(t)
 	nodes := realCluster(t, 2, soon)
 	spread(t, nodes)
 	for _, owner := range nodes {
@@ -122,6 +123,7 @@ func TestBillIsChargedOnce(t *testing.T) {
 // TestNonOwnerRejectsBill checks that a node charges nothing for a partition that it does not own, and reports
 // that.
 func TestNonOwnerRejectsBill(t *testing.T) {
+	machine.Sweep(t)
 	nodes := realCluster(t, 2, soon)
 	spread(t, nodes)
 	n := nodes[0]

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/peer/mem"
 	"github.com/drossel-dev/drossel/transport/peer/protocol"
 )
@@ -118,6 +119,7 @@ func TestLeasesListDenyLeases(t *testing.T) {
 // TestLeasesWithMissingMembers lists the leases of a cluster in which one member is down and another does not
 // support the call.
 func TestLeasesWithMissingMembers(t *testing.T) {
+	machine.Sweep(t)
 	nodes := leasedCluster(t)
 	if err := nodes[2].Close(); err != nil {
 		t.Fatal(err)

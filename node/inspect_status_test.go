@@ -17,6 +17,7 @@ const fewPartitions = 101
 
 // TestStatusOfOwnership sees what three nodes tell about who owns what, and then kills one.
 func TestStatusOfOwnership(t *testing.T) {
+	machine.Sweep(t)
 	nodes := realCluster(t, 3, func(_ int, c *Config) {
 		c.Settle, c.Ring.Partitions = 100*time.Millisecond, fewPartitions
 	})
@@ -211,6 +212,7 @@ func TestStatusOfStaticMembers(t *testing.T) {
 
 // TestLag: while nobody takes a copy of what has changed, that is seen.
 func TestLag(t *testing.T) {
+	machine.Sweep(t)
 	nodes := realCluster(t, 2, func(_ int, c *Config) { c.Ring.Partitions = fewPartitions })
 	waitFor(t, "copies of everything", func() bool {
 		o := nodes[0].Stats().Ownership

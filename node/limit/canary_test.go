@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/node/limit"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func TestCanaryKeepsItsLimitsToItself(t *testing.T) {
+	machine.Sweep(t)
 	cluster := limit.Cluster{Gossip: "127.0.0.1:0", Deadline: time.Minute, FailureTimeout: time.Minute}
 	older := policyFile(t, strings.Replace(twoAnHour, "2/h", "5/h", 1))
 	if err := os.Chtimes(older, time.Time{}, time.Now().Add(-48*time.Hour)); err != nil {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/node/limit"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func newRunnable(t *testing.T, drainTimeout time.Duration) *limit.Limiter {
@@ -47,6 +48,7 @@ func runInBackground(limiter *limit.Limiter, server *http.Server) (string, <-cha
 }
 
 func TestRunFinishesRequestsAfterSIGTERM(t *testing.T) {
+	machine.Sweep(t)
 	certified := httptest.NewTLSServer(nil)
 	defer certified.Close()
 	for scheme, config := range map[string]*tls.Config{"http": nil, "https": certified.TLS.Clone()} {

@@ -14,6 +14,7 @@ import (
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/internal/table"
 	"github.com/drossel-dev/drossel/node/store"
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func open(t *testing.T, dir string) *store.Store {
@@ -103,6 +104,7 @@ func TestEntriesPersist(t *testing.T) {
 }
 
 func TestOpenRefuses(t *testing.T) {
+	machine.Sweep(t)
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")
 	if err := os.WriteFile(file, []byte("x"), 0o600); err != nil {

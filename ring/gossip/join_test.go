@@ -113,6 +113,7 @@ func relay(t *testing.T, in net.Conn, to string) {
 }
 
 func TestOtherClustersAreRefused(t *testing.T) {
+	machine.Sweep(t)
 	const ours = "partitions=1021 replication=100 load=1.25 hash=xxhash64 layout=consistent-v1.0.0"
 	theirs := ring.Params{Partitions: 271}.String()
 	key := func(b byte) []byte { return bytes.Repeat([]byte{b}, keyBytes) }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/drossel-dev/drossel/test/machine"
 )
 
 func outcomes(answers []Answer) string {
@@ -17,6 +19,7 @@ func outcomes(answers []Answer) string {
 }
 
 func TestSurveyBeforeStart(t *testing.T) {
+	machine.Sweep(t)
 	cfg, log := config("a", 1)
 	cfg.Key, cfg.Self.Peer = key('k'), "127.0.0.1:0" // no socket has that port
 	a := run(t, cfg)

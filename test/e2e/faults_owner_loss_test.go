@@ -138,6 +138,7 @@ func (x *loss) within(t *testing.T, asked ...*daemon) {
 // TestOwnerIsKilled kills one of three nodes under load. Others take its keys over, and at most what it admitted since
 // its last snapshot is admitted twice, plus the allowances.
 func TestOwnerIsKilled(t *testing.T) {
+	machine.Sweep(t)
 	t.Parallel()
 	x := newLoss(t)
 	x.at = time.Now()

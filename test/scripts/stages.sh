@@ -63,7 +63,7 @@ stage_unit() {
 	# Without inlining and debug information, these large suites compile a third faster. Nothing imports them.
 	for name in adapters cpuquota e2e model sim; do flags+=("-gcflags=./test/$name=-l -dwarf=false"); done
 	# Many tests wait for a real clock, and would leave one of few cores idle.
-	if [ "$(getconf _NPROCESSORS_ONLN)" -lt 4 ]; then flags+=(-p 4); fi
+	if [ "$(getconf _NPROCESSORS_ONLN)" -lt 4 ]; then flags+=(-p 3); fi
 	if contains "$stages" long; then later="$deferrable $(long_packages)"; fi
 	if contains "$stages" e2e; then later="$later ./test/e2e"; fi
 	if [ -z "$later" ]; then

@@ -162,6 +162,7 @@ func TestClientReserves(t *testing.T) {
 
 // TestClientRetriesReservations: a call whose answer is lost, late or refused by a node is asked of another one, as the same.
 func TestClientRetriesReservations(t *testing.T) {
+	machine.Sweep(t)
 	a, b := newCounter(t, "127.0.0.1:0"), newCounter(t, "127.0.0.1:0")
 	c := dialed(t, api.ClientConfig{Endpoints: []string{a.addr, b.addr}, Deadline: 3 * time.Second, Fallback: api.FallbackError})
 	for what, fails := range map[string]func(ctx context.Context, of *counter) error{
@@ -270,6 +271,7 @@ func TestClientSettlesLater(t *testing.T) {
 
 // TestClientAdmittedAfterAll: a node refuses while another, which was asked before and is late, admits the same request: it is admitted.
 func TestClientAdmittedAfterAll(t *testing.T) {
+	machine.Sweep(t)
 	a, b := newCounter(t, "127.0.0.1:0"), newCounter(t, "127.0.0.1:0")
 	c := dialed(t, api.ClientConfig{Endpoints: []string{a.addr, b.addr}, Deadline: 3 * time.Second, Fallback: api.FallbackError})
 	ready(t, c, 2)

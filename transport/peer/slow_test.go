@@ -8,11 +8,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/peer"
 )
 
 // A node that is starved of CPU takes seconds for a handshake. The server waits for it, unless it closes.
 func TestSlowHandshakeIsAwaited(t *testing.T) {
+	machine.Sweep(t)
 	leaks(t)
 	n, addr := listen(t, peer.Config{Own: hello("n1x"), Secret: secret}, echo)
 	slow, err := net.Dial("tcp", addr)

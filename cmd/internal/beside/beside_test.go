@@ -31,6 +31,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/beside"
+	"github.com/drossel-dev/drossel/test/machine"
 	"github.com/drossel-dev/drossel/transport/envoy"
 )
 
@@ -308,6 +309,7 @@ func TestModes(t *testing.T) {
 
 // TestSilentOld: an old service that never answers delays nothing once Drossel answers, and has a bounded number of calls under way.
 func TestSilentOld(t *testing.T) {
+	machine.Sweep(t)
 	var asked atomic.Int64
 	old := oldService(t, func(ctx context.Context, _ []byte) ([]byte, error) {
 		asked.Add(1)

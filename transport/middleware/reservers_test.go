@@ -1,4 +1,4 @@
-package inflight_test
+package middleware_test
 
 import (
 	"testing"
