@@ -36,7 +36,8 @@ type Config struct {
 var errNoToken = fmt.Errorf("%w: callers from other machines need a token, and this cluster has none: run drossel "+
 	"token new on this machine, or set admin.Config.Token", door.ErrUnauthenticated)
 
-// Handler returns the handler for n. The error says what is wrong with cfg.
+// Handler returns the handler for n. From now on n keeps its denials, so that they can be explained: see
+// node.Config.KeepDenials. The error says what is wrong with cfg.
 func Handler(n *node.Node, cfg Config) (http.Handler, error) {
 	if n == nil {
 		return nil, errors.New("there is no node in this process: the daemons serve their own dashboard")
@@ -53,6 +54,7 @@ func Handler(n *node.Node, cfg Config) (http.Handler, error) {
 		}
 		own = append(own, access.HashOf(token))
 	}
+	n.KeepDenials()
 	admin := &api.Admin{Node: n, Logger: cmp.Or(cfg.Logger, slog.Default()), HasOwnToken: own != nil}
 	routes, _ := admin.Config(new(doctor.Probe))
 	handler := web.Handler(limiter{n}, routes)

@@ -9,7 +9,7 @@
 //
 // The handler serves /ui, /metrics, /livez, /readyz, /openapi.json and the routes under /v1/, except
 // reservations, /v1/auth and /v1/differences. Give it a port of its own: 127.0.0.1:7080 is where the
-// command looks by default. To see why requests were denied, set KeepDenials in the node's configuration.
+// command looks by default.
 //
 // Access is controlled as in the daemon. On a loopback address no token is needed, and requests from
 // foreign web pages are refused. On other addresses, and for requests that a proxy has marked as

@@ -2,6 +2,7 @@ package admin_test
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
@@ -63,5 +64,38 @@ func TestInvestigateRateInCode(t *testing.T) {
 	limiter.Close()
 	if !strings.Contains(logged.String(), "name=exports\n") {
 		t.Errorf("the denial is not logged:\n%s", &logged)
+	}
+}
+
+func TestHandlerKeepsDenials(t *testing.T) {
+	for keep, want := range map[time.Duration]string{0: "kept for 1h0m0s", time.Minute: "kept for 1m0s", -1: "keeps none"} {
+		limiter, err := limit.New(limit.Config{Rate: "0/s", Cluster: limit.Cluster{KeepDenials: keep}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer limiter.Close()
+		wantDenial := func(key string, isKept bool) {
+			t.Helper()
+			d, err := limiter.Check(t.Context(), limit.Request{Key: key})
+			if err != nil || d.Allowed {
+				t.Fatalf("%s gets %+v and %v, want a denial", key, d, err)
+			}
+			if _, err := limiter.Node().Why(t.Context(), d.Denial, ""); (err == nil) != isKept {
+				t.Errorf("KeepDenials %v: explaining the denial of %s returns %v", keep, key, err)
+			}
+		}
+		wantDenial("before", keep > 0)
+		for _, key := range []string{"after", "again"} {
+			if _, err := admin.Handler(limiter.Node(), admin.Config{}); err != nil {
+				t.Fatal(err)
+			}
+			wantDenial(key, keep >= 0)
+		}
+		if _, err := limiter.Node().LatestDenial(t.Context(), "after"); (err == nil) != (keep >= 0) {
+			t.Errorf("KeepDenials %v: after a second handler, finding an earlier denial returns %v", keep, err)
+		}
+		if _, err := limiter.Node().LatestDenial(t.Context(), "nobody"); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("KeepDenials %v: the error is %v, want one with %q", keep, err, want)
+		}
 	}
 }

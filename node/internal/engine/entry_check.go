@@ -80,7 +80,7 @@ func (e *Engine) Allow(ctx context.Context, name, key string) (bool, error) {
 		err = e.check(ctx, nil, &req, &d)
 	default:
 		e.Coverage.Check(&req)
-		verdictOnly := e.Denials.Log == nil && r.Only.Sampler == nil // these two read the whole decision
+		verdictOnly := e.Denials.Log() == nil && r.Only.Sampler == nil // these two read the whole decision
 		err = e.checkKey(ctx, r.Only.For(&req), &req, &d, verdictOnly)
 	}
 	e.Denials.Checked(&req, &d, err)

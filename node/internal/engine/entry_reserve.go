@@ -178,7 +178,7 @@ func (e *Engine) issueReservation(
 		l := &ls[i]
 		// The legs of a policy are adjacent, and count once.
 		if i == 0 || ls[i-1].Plan.Counts != l.Plan.Counts {
-			e.Denials.Keys.Reserved(&l.Key, &l.req)
+			e.Denials.Keys().Reserved(&l.Key, &l.req)
 			l.Plan.Counts.Reservations.Add(1)
 		}
 		if l.Plan.Notifies && !l.unlimited {

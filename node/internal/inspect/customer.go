@@ -36,7 +36,7 @@ type CustomersConfig struct {
 	Rules   *rules.Active
 	Store   *keystore.Settings
 	Usage   *Usage
-	Denials *denials.Log // nil if this node records no denials
+	Denials func() *denials.Log // returns nil if this node records no denials
 	// Record returns a customer's record, or nil.
 	Record func(ctx context.Context, id string) (*policy.Customer, error)
 }
@@ -260,10 +260,10 @@ func (cs *Customers) addDenials(ctx context.Context, c *overview.Customer) {
 }
 
 func (cs *Customers) serveDenials(_ protocol.Hello, q customerQuery) ([]*denials.Denial, error) {
-	if cs.cfg.Denials == nil {
+	if cs.cfg.Denials() == nil {
 		return nil, nil
 	}
 	parts := customerParts(cs.cfg.Rules.Load().Policies, q.Attribute)
 	customerOf := func(d *denials.Denial) string { return d.Customer(q.Attribute, parts) }
-	return cs.cfg.Denials.OfCustomer(time.Now(), q.ID, customerOf, maxCustomerDenials), nil
+	return cs.cfg.Denials().OfCustomer(time.Now(), q.ID, customerOf, maxCustomerDenials), nil
 }

@@ -28,7 +28,7 @@ func (id *Identifier) identifyBlocked(
 	set.DenyByBlock(b, req.Policy, req, d)
 	d.Node = id.cl.Name
 	sent := *req
-	if id.keys.denials.Log != nil {
+	if id.keys.denials.Log() != nil {
 		id.nameBlocked(ctx, op, set, &sent)
 	}
 	id.keys.denials.Denied(nil, 0, &sent, d)

@@ -36,7 +36,7 @@ const (
 type Config struct {
 	Rules   *rules.Active
 	Store   *keystore.Settings
-	Denials *denials.Log // nil if this node records no denials
+	Denials func() *denials.Log // returns nil if this node records no denials
 	// TraceKey returns the API key with a text or a hash, even if it no longer works.
 	TraceKey func(context.Context, string) (*policy.APIKey, policy.KeyVerdict)
 	// Locate returns where the policies have the ID of a customer.
@@ -144,10 +144,10 @@ func (s *Searcher) serve(_ protocol.Hello, text string) (reply, error) {
 			r.offerKeyUser(h.Customer, h.User)
 		}
 	})
-	if s.cfg.Denials == nil {
+	if s.cfg.Denials() == nil {
 		return reply{r.best, partitions}, nil
 	}
-	for _, d := range s.cfg.Denials.LatestOfEach(time.Now()) {
+	for _, d := range s.cfg.Denials().LatestOfEach(time.Now()) {
 		customer := d.Customer(where.Attribute, where.Parts)
 		if !isHidden && r.offer(overview.Match{Name: customer, Customer: true}) {
 			continue // the customer's view lists the denials of their keys

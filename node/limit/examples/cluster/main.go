@@ -18,7 +18,6 @@ import (
 	"net/http"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/drossel-dev/drossel/cmd/drossel/admin"
 	"github.com/drossel-dev/drossel/node/limit"
@@ -42,7 +41,6 @@ func main() {
 func run() error {
 	limiter, err := limit.New(limit.Config{Rate: "3/min", Policy: "api", Cluster: limit.Cluster{
 		Label: *label, Gossip: *gossip, Join: strings.Split(*join, ","), Secret: []byte(os.Getenv("DROSSEL_SECRET")),
-		KeepDenials: time.Hour, // for the dashboard and drossel why
 	}})
 	if err != nil {
 		return err

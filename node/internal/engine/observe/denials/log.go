@@ -133,6 +133,14 @@ func New(retention time.Duration) *Log {
 	return b
 }
 
+// Retention returns how long denials are retained. It is 0 for a nil Log.
+func (l *Log) Retention() time.Duration {
+	if l == nil {
+		return 0
+	}
+	return l.retention
+}
+
 func (l *Log) shard(limit Limit) *shard {
 	switch {
 	case limit.Shadow:

@@ -25,7 +25,7 @@ const (
 // Wants reports whether Admitted could record anything about a decision. It is cheap enough for
 // every check.
 func (r *Denials) Wants(pl *rules.Plan, d *policy.Decision) bool {
-	return r.Log != nil && (halfUsed(d) || len(pl.Limits) > 1)
+	return r.Log() != nil && (halfUsed(d) || len(pl.Limits) > 1)
 }
 
 func halfUsed(d *policy.Decision) bool { return d.Remaining < d.Limit-d.Remaining }
@@ -43,8 +43,8 @@ func (r *Denials) Admitted(k *rules.Key, req *policy.Request, d *policy.Decision
 			return
 		}
 	}
-	if r.Log.Names.Wants(k.ID) && len(pl.Policy.Key) > 0 {
-		r.Log.Names.Learn(k.ID, pl.Policy.KeyText(req), time.Now().Add(d.Window))
+	if r.Log().Names.Wants(k.ID) && len(pl.Policy.Key) > 0 {
+		r.Log().Names.Learn(k.ID, pl.Policy.KeyText(req), time.Now().Add(d.Window))
 	}
 	if req.Attributes == nil { // nothing tells consumers apart
 		return
@@ -75,10 +75,10 @@ func (r *Denials) tally(k *rules.Key, req *policy.Request, d *policy.Decision, l
 			continue
 		}
 		l, tokens := &pl.Limits[i], weight*k.CostOf(i)
-		if limit := (denials.Limit{Key: k.ID, Policy: pl.Name, Name: l.Name}); !r.Log.Count(now, limit, &who, tokens) {
+		if limit := (denials.Limit{Key: k.ID, Policy: pl.Name, Name: l.Name}); !r.Log().Count(now, limit, &who, tokens) {
 			_, ends := spanOf(&l.Limit, now)
-			r.Log.Open(now, ends, l.Window(), limit, pl.Policy.KeyText(req))
-			r.Log.Count(now, limit, &who, tokens)
+			r.Log().Open(now, ends, l.Window(), limit, pl.Policy.KeyText(req))
+			r.Log().Count(now, limit, &who, tokens)
 		}
 	}
 }
@@ -107,17 +107,22 @@ func consumerOf(p *policy.Policy, req *policy.Request) denials.Request {
 // watch returns the limits of a key that were more than half used at the last look, and requests
 // another look if one is due.
 func (r *Denials) watch(k *rules.Key) (limits uint16) {
-	if rand.Uint32()%watchOneIn == 0 && len(r.toWatch) == 0 && !k.Plan.IsStrict() && r.Log.IsDue(k.ID, r.cl.Elapsed()) {
+	if rand.Uint32()%watchOneIn == 0 && len(r.toWatch) == 0 && !k.Plan.IsStrict() && r.Log().IsDue(k.ID, r.cl.Elapsed()) {
 		select {
 		case r.toWatch <- rules.Key{Plan: k.Plan, ID: k.ID, Partition: k.Partition}:
 		default:
 		}
 	}
-	return r.Log.Beyond(k.ID)
+	return r.Log().Beyond(k.ID)
 }
 
 // watchKeys looks at the long limits of busy keys and expires old records, until ctx ends.
 func (r *Denials) watchKeys(ctx context.Context) {
+	select {
+	case <-ctx.Done():
+		return
+	case <-r.started:
+	}
 	expiry := clock.NewTicker(time.Minute)
 	defer expiry.Stop()
 	keys, pause := r.toWatch, (<-chan time.Time)(nil)
@@ -127,12 +132,12 @@ func (r *Denials) watchKeys(ctx context.Context) {
 			return
 		case now := <-expiry.C:
 			expiry.Next()
-			r.Log.Expire(now)
+			r.Log().Expire(now)
 		case <-pause:
 			keys = r.toWatch
 		case k := <-keys:
-			if r.Log.IsDue(k.ID, r.cl.Elapsed()) {
-				r.Log.RecordSample(k.ID, r.cl.Elapsed(), r.halfUsedLimits(ctx, k))
+			if r.Log().IsDue(k.ID, r.cl.Elapsed()) {
+				r.Log().RecordSample(k.ID, r.cl.Elapsed(), r.halfUsedLimits(ctx, k))
 				keys, pause = nil, time.After(watchPause)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -22,8 +23,8 @@ import (
 type DenialsConfig struct {
 	Cluster *cluster.Cluster
 	Rules   *rules.Active
-	// Keep is how long denials can be explained. If it is 0 they are only counted, and the functions
-	// below are not called.
+	// Keep is how long denials can be explained. If it is 0 they are only counted until StartKeeping,
+	// and the functions below are not called.
 	Keep time.Duration
 	// Writer receives the log of denials. It may be nil.
 	Writer io.Writer
@@ -36,14 +37,16 @@ type DenialsConfig struct {
 // Denials records the denials of this node's callers, and who uses up limits that are more than half
 // used. All methods are safe for concurrent use.
 type Denials struct {
-	Log      *denials.Log // nil if denials are only counted
-	Keys     *Keys        // likewise
 	Requests Requests
 	Errors   Errors
 	Models   activity.Models
 
 	cfg     DenialsConfig
 	cl      *cluster.Cluster
+	kept    atomic.Pointer[denials.Log]
+	keys    atomic.Pointer[Keys]
+	start   sync.Once
+	started chan struct{}  // closed when kept and keys are set
 	lines   *deniallog.Log // nil without a Writer
 	toWatch chan rules.Key
 	logged  atomic.Int64 // when a denial was last logged, in Unix time
@@ -51,19 +54,34 @@ type Denials struct {
 
 // NewDenials returns an empty record, and registers its goroutines.
 func NewDenials(cfg DenialsConfig) *Denials {
-	r := &Denials{cfg: cfg, cl: cfg.Cluster, toWatch: make(chan rules.Key, 1)}
+	r := &Denials{cfg: cfg, cl: cfg.Cluster, started: make(chan struct{}), toWatch: make(chan rules.Key, 1)}
 	r.Requests.current.Store(new(labelCounters))
 	if cfg.Keep > 0 {
-		r.Log = denials.New(cfg.Keep)
-		r.Keys = &Keys{cl: r.cl, rules: cfg.Rules, names: &r.Log.Names}
-		r.cl.Go(r.watchKeys)
+		r.StartKeeping(cfg.Keep)
 	}
+	r.cl.Go(r.watchKeys)
 	if cfg.Writer != nil {
 		r.lines = deniallog.New()
 		r.cl.Go(func(ctx context.Context) { r.lines.Run(ctx, cfg.Writer, r.cl.Log) })
 	}
 	return r
 }
+
+// StartKeeping keeps further denials for the given time. Only the first call has an effect.
+func (r *Denials) StartKeeping(retention time.Duration) {
+	r.start.Do(func() {
+		log := denials.New(retention)
+		r.keys.Store(&Keys{cl: r.cl, rules: r.cfg.Rules, names: &log.Names}) // first, because a Log implies Keys
+		r.kept.Store(log)
+		close(r.started)
+	})
+}
+
+// Log returns the kept denials, or nil while they are only counted. It never becomes nil again.
+func (r *Denials) Log() *denials.Log { return r.kept.Load() }
+
+// Keys returns the ranking of keys, or nil while denials are only counted.
+func (r *Denials) Keys() *Keys { return r.keys.Load() }
 
 // Checked counts a check by its final result.
 func (r *Denials) Checked(req *policy.Request, d *policy.Decision, err error) {
@@ -101,7 +119,7 @@ func (r *Denials) WouldDeny(k *rules.Key, req *policy.Request, d policy.Decision
 	if counter := k.Plan.DenialsOf(d.LimitName); counter != nil {
 		counter.Shadow.Add(1)
 	}
-	if r.Log != nil {
+	if r.Log() != nil {
 		r.keep(denials.Limit{Policy: d.Policy, Name: d.LimitName, Shadow: true}, k, req, &d)
 	}
 }
@@ -117,7 +135,7 @@ func (r *Denials) Rejected(
 	limit := denials.Limit{Key: id, Name: v.String()}
 	at, sender := r.cl.Timer.Now(), set.SenderHash(&sent)
 	var repeated bool
-	if d.Denial, repeated = r.Log.Repeat(at, limit, sender, false); repeated && r.lines == nil {
+	if d.Denial, repeated = r.Log().Repeat(at, limit, sender, false); repeated && r.lines == nil {
 		return
 	}
 	kept := denials.Denial{Limit: limit, Decision: *d, Time: time.Now(), At: at, Sender: sender}
@@ -126,7 +144,7 @@ func (r *Denials) Rejected(
 		kept.SetOwner(set.Policies.Definition().Attributes, owner)
 	}
 	if !repeated {
-		d.Denial = r.Log.Deny(kept)
+		d.Denial = r.Log().Deny(kept)
 		r.log(&kept, d.Denial)
 	}
 	r.writeWithoutBucket(kept.Request.Key, limit.Name, &sent, d, 1) // all unregistered keys share one line
@@ -146,7 +164,7 @@ func (r *Denials) Denied(k *rules.Key, at bucket.Instant, req *policy.Request, d
 			}
 		}
 	}
-	if r.Log != nil && (k == nil || !r.repeat(k, at, req, d)) {
+	if r.Log() != nil && (k == nil || !r.repeat(k, at, req, d)) {
 		r.Keep(k, req, d)
 	}
 	r.Write(k, req, d, 1)
@@ -161,7 +179,7 @@ func (r *Denials) repeat(k *rules.Key, at bucket.Instant, req *policy.Request, d
 	if at == 0 {
 		at = r.cl.Timer.Now()
 	}
-	last := r.Log.Busy(at, k.ID)
+	last := r.Log().Busy(at, k.ID)
 	if last == nil || last.Shadow || last.Name != d.LimitName || last.Decision.Degraded != d.Degraded {
 		return false
 	}
@@ -201,7 +219,7 @@ func (r *Denials) keep(limit denials.Limit, k *rules.Key, req *policy.Request, d
 		limit.Key = r.cl.BucketID(policy.AppendCustomerID(nil, customer))
 	}
 	at, sender, repeated := r.cl.Timer.Now(), set.SenderHash(req), false
-	if d.Denial, repeated = r.Log.Repeat(at, limit, sender, d.Degraded); repeated {
+	if d.Denial, repeated = r.Log().Repeat(at, limit, sender, d.Degraded); repeated {
 		return
 	}
 	now := time.Now()
@@ -225,7 +243,7 @@ func (r *Denials) keep(limit denials.Limit, k *rules.Key, req *policy.Request, d
 	if d.DecidedBy == policy.Breaker {
 		kept.Breaker = r.cfg.BreakerText(d.Policy)
 	}
-	d.Denial = r.Log.Deny(kept)
+	d.Denial = r.Log().Deny(kept)
 	if limit.Shadow {
 		return
 	}
@@ -246,7 +264,7 @@ func (r *Denials) keepBlocked(req *policy.Request, d *policy.Decision) {
 		Key: r.cl.BucketID(b.Client.AppendTo(append(buf[:0], "block "...))), Name: "a block",
 	}
 	at, sender, repeated := r.cl.Timer.Now(), set.SenderHash(req), false
-	if d.Denial, repeated = r.Log.Repeat(at, limit, sender, false); repeated {
+	if d.Denial, repeated = r.Log().Repeat(at, limit, sender, false); repeated {
 		return
 	}
 	now := time.Now()
@@ -263,7 +281,7 @@ func (r *Denials) keepBlocked(req *policy.Request, d *policy.Decision) {
 		kept.Block = b.Block.String()
 		kept.Request.Key = blocks.Block{Network: b.Client}.Name()
 	}
-	d.Denial = r.Log.Deny(kept)
+	d.Denial = r.Log().Deny(kept)
 	r.log(&kept, d.Denial)
 }
 
@@ -338,12 +356,12 @@ func (r *Denials) log(d *denials.Denial, id policy.DenialID) {
 
 // Forget removes the records that name a customer, both as given and as keys display it.
 func (r *Denials) Forget(policyName string, parts []string) {
-	if r.Log == nil {
+	if r.Log() == nil {
 		return
 	}
 	p, _ := r.cfg.Rules.Load().Policies.Policy(policyName)
 	for _, name := range []string{strings.Join(parts, "|"), p.KeyText(&policy.Request{Parts: parts})} {
-		r.Log.Forget(name)
-		r.Keys.forget(name)
+		r.Log().Forget(name)
+		r.Keys().forget(name)
 	}
 }

@@ -28,7 +28,7 @@ func (e *Errors) Read() (count uint64, last string) {
 
 // Failed records a request that has ended in an error.
 func (r *Denials) Failed(req *policy.Request, err error) {
-	r.Keys.Error(req)
+	r.Keys().Error(req)
 	switch {
 	case declaresEnd(req): // Envoy may report a unit that no policy limits
 	case req.Policy != "" && req.Attributes != nil && errors.Is(err, policy.ErrMissingKey):
