@@ -72,6 +72,10 @@ type Decision struct {
 	// Windows has the decision of each window, shortest first, if the request has Longer. It is nil after
 	// CheckTogether or a client's fallback. It is a pointer so that decisions stay comparable.
 	Windows *[]Decision `json:"-"`
+	// Limits has every enforced limit of the request's keys, if it is CheckOnly and its Phase is not Admission.
+	// The list is empty if nothing limits the request. The pointer is nil if a fallback has decided, if some
+	// count cannot be read, if the sender is refused before any limit is asked, and after CheckTogether.
+	Limits *[]LimitUsage `json:"-"`
 }
 
 // An Identity is the owner of a verified API key.

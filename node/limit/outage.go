@@ -75,6 +75,7 @@ func markLocal(d *Decision) {
 	d.Degraded = true
 	d.DecidedBy = policy.Local
 	d.Node = ""
+	d.Limits = nil // the standby knows only this process's usage during the outage
 }
 
 // A standbyChecker decides for a middleware during an outage. Its admissions are not Degraded, so that

@@ -188,6 +188,16 @@ func TestFailLocalCountsRates(t *testing.T) {
 	}
 }
 
+func TestFailLocalListsNoLimits(t *testing.T) {
+	failing := new(limit.Fake)
+	failing.Fail()
+	l := open(t, limit.Config{Using: failing, Rate: "2/h", FailLocal: true})
+	d, err := l.Check(t.Context(), limit.Request{Key: "ann", CheckOnly: true})
+	if err != nil || d.Remaining != 2 || d.Limits != nil {
+		t.Errorf("a look gets %+v and %v, want 2 remaining and no list", d, err)
+	}
+}
+
 func TestFailLocalLeavesOthersAlone(t *testing.T) {
 	for failClosed, status := range map[bool]int{false: 200, true: 503} {
 		l := open(t, limit.Config{Remote: noDaemon(), Policy: "api", FailLocal: true, FailClosed: failClosed})

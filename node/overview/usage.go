@@ -1,7 +1,6 @@
 package overview
 
 import (
-	"encoding/json"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -27,23 +26,5 @@ type KeyUsage struct {
 	PausedUntil time.Time `json:"paused_until,omitzero"`
 }
 
-// LimitUsage is the state of one limit. Amounts are exact decimals, and prices are in the currency.
-type LimitUsage struct {
-	Name string `json:"name"`
-	Unit string `json:"unit"`
-	// Limit is the included amount, and MaxOverage how much is admitted beyond it.
-	Limit      json.Number `json:"limit"`
-	MaxOverage json.Number `json:"max_overage"`
-	// Used includes Overage, reservations, and tokens leased to other nodes. It exceeds
-	// Limit + MaxOverage if the key is in debt, or has used a larger limit.
-	Used      json.Number `json:"used"`
-	Overage   json.Number `json:"overage"`
-	Remaining json.Number `json:"remaining"`
-	// Renews is the end of a quota's window. For other limits it is when they will have refilled, or
-	// zero if they have.
-	Renews time.Time `json:"renews,omitzero"`
-	// RetryAt is set if nothing remains of a token bucket or a quota. It is when the limit admits one unit again.
-	RetryAt time.Time `json:"retry_at,omitzero"`
-	// Credits is set for a prepaid balance.
-	Credits *policy.Balance `json:"credits,omitempty"`
-}
+// LimitUsage is the state of one limit of a key.
+type LimitUsage = policy.LimitUsage

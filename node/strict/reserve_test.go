@@ -45,6 +45,13 @@ policies: {tokens: {key: [tenant], consistency: strict, limits: [{unit: out, quo
 	if err != nil || !r.Allowed || r.DecidedBy != policy.Redis || left() != 95 {
 		t.Fatalf("%+v, %v, %d left", r, err, left())
 	}
+	d, err := n.Check(t.Context(), policy.Request{Policy: "tokens", Key: "a", CheckOnly: true})
+	if err != nil || d.Limits == nil || len(*d.Limits) != 1 {
+		t.Fatalf("a look gets %+v and %v, want one limit", d, err)
+	}
+	if l := (*d.Limits)[0]; l.Used != "5" || l.Reserved != "5" || l.Remaining != "95" || l.Renews.IsZero() {
+		t.Errorf("a look lists %+v, want 5 of 100 reserved", l)
+	}
 	p.loses.Store(true)
 	if got, err := n.Settle(t.Context(), r.ID, map[string]int64{"out": 2}); err != nil || got.Repeated {
 		t.Errorf("%+v, %v", got, err)

@@ -67,6 +67,7 @@ func vectorScripts() map[string]func(*vectorRecorder) {
 		"pauses and reset": recordPauses,
 		"bursts":           recordBursts,
 		"windows":          recordWindows,
+		"looks":            recordLooks,
 	}
 	for rates, scale := range map[string]int{
 		"3/7s": 1, "3/2s sliding": 1, "3/7s paced": 1, "2000/3s sliding": 400, "1M/week": 70_001,
@@ -179,6 +180,17 @@ func recordWindows(r *vectorRecorder) {
 	r.check("10/10min; 12/15min", nil)
 	r.post("/v1/pause", object{"limit": object{"rate": "2/s; 4/d"}, "duration": "5000ms"})
 	r.check("2/s; 4/d", object{"http": object{}})
+}
+
+func recordLooks(r *vectorRecorder) {
+	for _, rate := range []string{"2/s; 4/d", "0/s"} {
+		r.check(rate, object{"check_only": true})
+		r.check(rate, nil)
+		r.check(rate, object{"check_only": true, "cost": 3})
+		r.check(rate, object{"check_only": true, "http": object{}})
+	}
+	r.post("/v1/pause", object{"limit": object{"rate": "2/s; 4/d"}, "duration": "5000ms"})
+	r.check("2/s; 4/d", object{"cost": 0})
 }
 
 func recordBursts(r *vectorRecorder) {

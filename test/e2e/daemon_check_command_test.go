@@ -29,7 +29,7 @@ func TestCheckCommand(t *testing.T) {
 		{"allowed", []string{"api", "ann"}, 0, []string{"allowed: 9 of 10 left by limit api", "decided by owner at n1"}},
 		{"cost", []string{"api", "ann", "--cost", "8"}, 0, []string{"allowed: 1 of 10 left"}},
 		{"look", []string{"api", "ann", "--cost", "0"}, 0, []string{"allowed: 1 of 10 left"}},
-		{"look again", []string{"api", "ann", "--cost", "0"}, 0, []string{"allowed: 1 of 10 left"}},
+		{"look again", []string{"api", "ann", "--cost", "0"}, 0, []string{"allowed: 1 of 10 left", "RESERVED", "\napi "}},
 		// Almost 6 min are to wait, and the test takes some.
 		{"denied", []string{"api", "ann", "--cost", "2"}, 1, []string{"denied: 1 of 10 left", "retry after ", " min"}},
 		{"never", []string{"api", "ann", "--cost", "11"}, 1, []string{"denied: 1 of 10 left", "waiting does not help"}},

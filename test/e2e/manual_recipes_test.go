@@ -255,6 +255,7 @@ var recipeApps = map[string]string{
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"log"
 	"math"
@@ -274,6 +275,7 @@ func main() {
 	}})
 	mux, handler := http.NewServeMux(), http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 	isAdmin := func(r *http.Request) bool { return r.FormValue("admin") != "" }
+	userOf := func(*http.Request) string { return "ann" }
 RECIPES
 	mux.HandleFunc("/call/send", func(w http.ResponseWriter, r *http.Request) { ok, _ := maySend(r.Context(), "ann"); fmt.Fprint(w, ok) })
 	mux.HandleFunc("/call/left", func(w http.ResponseWriter, r *http.Request) { n, _ := remaining(r.Context(), "ann"); fmt.Fprint(w, n) })
@@ -296,6 +298,7 @@ const drossel = new Drossel(process.env.DAEMON ? { urls: [process.env.DAEMON], t
 const app = express();
 const handler = (request, response) => response.end();
 const isAdmin = (request) => "admin" in request.query;
+const userOf = () => "ann";
 RECIPES
 app.get("/plain", async (request, response) => (await admit("bob", response)) && response.end());
 const calls = { send: maySend, left: remaining, forgive };
@@ -311,6 +314,7 @@ from fastapi.responses import JSONResponse, Response
 drossel = AsyncDrossel([os.environ["DAEMON"]], timeout=60) if "DAEMON" in os.environ else AsyncDrossel(local=True)
 app = FastAPI()
 is_admin = lambda request: "admin" in request.query_params
+user_of = lambda: "ann"
 RECIPES
 @app.get("/plain")
 async def plain():
@@ -396,6 +400,8 @@ func tryRecipeApp(t *testing.T, urls ...string) {
 
 		{"/call/send", "", 200, "true"},
 		{"/call/left", "", 200, "2"},
+		{"/my/usage", "", 200, `"used":1,`},
+		{"/my/usage", "", 200, `"remaining":2,`},
 		{"/call/send", "", 200, "true"},
 		{"/call/send", "", 200, "true"},
 		{"/call/send", "", 200, "false"},

@@ -229,6 +229,7 @@ func (m *denialMemory) remember(hash uint64, req *policy.Request, d *policy.Deci
 	}
 	n.decision = *d
 	n.decision.Windows = nil // their times would be stale
+	n.decision.Limits = nil
 	n.at = now
 }
 

@@ -152,7 +152,10 @@ func (c *call) check(ctx context.Context, q *queue, s backlog.State) (result, er
 	if s == backlog.Booking {
 		req = c.turn()
 	}
-	req.CheckOnly = s == backlog.Probing
+	if s == backlog.Probing {
+		req.CheckOnly = true
+		req.Phase = policy.Admission // it needs no list of limits
+	}
 	c.chargedAt = c.now()
 	d, err := c.checkExactly(ctx, req)
 	switch {

@@ -29,7 +29,8 @@ type Decision struct {
 	Refusal    string   `json:"refusal,omitempty"`
 	Waited     seconds  `json:"waited,omitzero"`
 
-	Identity *identityJSON `json:"identity,omitempty"`
+	Identity *identityJSON       `json:"identity,omitempty"`
+	Limits   []policy.LimitUsage `json:"limits,omitzero"` // only for a look; an empty list differs from none
 
 	ShadowDenied bool      `json:"shadow_denied"`
 	HTTP         *httpJSON `json:"http,omitempty"`   // only on request
@@ -71,6 +72,9 @@ func NewDecision(d policy.Decision) Decision {
 	}
 	if k := d.User; k != nil {
 		out.Identity = &identityJSON{k.User, k.Tenant, k.Tier}
+	}
+	if d.Limits != nil {
+		out.Limits = append([]policy.LimitUsage{}, *d.Limits...)
 	}
 	if d.Wait() > 0 {
 		wait := seconds(d.Wait())

@@ -78,7 +78,7 @@ written:
         request_id: {type: string, description: An idempotency key of up to 256 bytes. Retries are charged once.}
         max_wait: {$ref: ~DurationInput, description: How long the request may wait in a queue.}
         http: {$ref: ~HTTPRequest}
-      check_only: {type: boolean, description: Decide without consuming tokens.}
+      check_only: {type: boolean, description: "Decide without consuming tokens, and list the `limits`."}
       refund: {type: boolean, description: Refund the cost of an earlier check instead of consuming it.}
       ago: {$ref: ~DurationInput, description: How long ago the refunded check was sent. The default is 0.}
   HTTPRequest:
@@ -159,6 +159,12 @@ written:
       shadow_denied: {type: boolean, description: A limit in shadow mode would have denied the request.}
       denial: *denial
       identity: {$ref: ~Identity}
+      limits:
+        type: array
+        items: {$ref: ~LimitUsage}
+        description: >-
+          Every enforced limit of the request's keys, for a check with `check_only` and without `http`. Empty if nothing
+          limits the request. Absent if a fallback has decided, some count cannot be read, or the sender is refused.
       refusal: {$ref: ~Refusal}
       http: {$ref: ~HTTPResponse}
       stream: &stream {type: boolean, description: "With `Prefer: stream`, reports that the node serves `/v1/stream`."}
@@ -937,9 +943,12 @@ derived:
       assumptions: What was assumed because the query has no value for an attribute.
       warnings: Top-ups under a former name of the credit limit, with the command that moves them.
       override_expires_at: When these limits end, if they come from a temporary override.
-  overview.LimitUsage:
+  policy.LimitUsage:
     about: The usage of one limit.
     fields:
+      policy: The limit's policy, or the name of an inline limit. Only in a decision.
+      unit: What the limit counts. `in_flight` for a concurrency limit.
+      reserved: The part of `used` that open reservations hold. Only in a decision.
       limit: The included amount.
       max_overage: How much is allowed beyond it.
       used: Includes overage, reservations and leased tokens.

@@ -108,11 +108,12 @@ func (e *Engine) CheckBatch(ctx context.Context, reqs []policy.Request) []policy
 
 // batchPlan returns the only plan of a request, and the request as that plan sees it. The plan is nil
 // if the request is decided already, or needs all of Check because it has several keys, a queue, a
-// request ID, a blocked address, or an API key or a customer that another node may have to look up.
+// request ID, a blocked address, limits to list, or an API key or a customer that another node may have
+// to look up.
 func (e *Engine) batchPlan(
 	ctx context.Context, set *rules.Set, req *policy.Request, d *policy.Decision,
 ) (*rules.Plan, *policy.Request, error) {
-	if req.ID != "" || hasWindows(req) || identity.MayLookUp(set, req) {
+	if req.ID != "" || hasWindows(req) || wantsLimits(req) || identity.MayLookUp(set, req) {
 		return nil, nil, nil
 	}
 	t, err := e.resolve(set, req, d)

@@ -15,6 +15,9 @@ import (
 func (e *Engine) Check(ctx context.Context, req *policy.Request, d *policy.Decision) error {
 	err := e.check(ctx, nil, req, d)
 	e.Denials.Checked(req, d, err)
+	if wantsLimits(req) && err == nil {
+		d.Limits = e.listLimits(ctx, *req, d)
+	}
 	return err
 }
 
@@ -299,6 +302,9 @@ func (h *Handle) Check(ctx context.Context, req *policy.Request, d *policy.Decis
 	req.Policy, req.Limit = h.name, nil
 	err := h.engine.check(ctx, h, req, d)
 	h.engine.Denials.Checked(req, d, err)
+	if wantsLimits(req) && err == nil {
+		d.Limits = h.engine.listLimits(ctx, *req, d)
+	}
 	return err
 }
 

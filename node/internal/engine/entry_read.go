@@ -10,7 +10,6 @@ import (
 	"github.com/drossel-dev/drossel/node/internal/engine/bans"
 	"github.com/drossel-dev/drossel/node/internal/engine/readings"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
-	"github.com/drossel-dev/drossel/transport/peer/protocol"
 )
 
 // levelTimeout is how long a report waits for an owner.
@@ -33,15 +32,9 @@ func (e *Engine) Report(ctx context.Context, r *rules.Rule, req policy.Request) 
 	}
 	k, err := e.Locate(pl, &req)
 	if err == nil && !pl.IsStrict() {
-		var override protocol.Entry
-		read := e.store.Get
-		if pl.Policy.CreditLimit() >= 0 { // a balance without its top-ups would be wrong
-			read = e.store.Find
+		if report.Override, err = e.storedOverride(ctx, pl, k.ID); err == nil && report.Override != "" {
+			pl, err = r.Override(report.Override, pl)
 		}
-		if override, _, err = read(ctx, k.ID); err == nil && override.Text != "" {
-			pl, err = r.Override(override.Text, pl)
-		}
-		report.Override = override.Text
 	}
 	// Without a plan, the override has made the key unlimited.
 	if pl == nil || err != nil {
@@ -57,6 +50,16 @@ func (e *Engine) Report(ctx context.Context, r *rules.Rule, req policy.Request) 
 		report.Ban = ban[0].ResetAfter
 	}
 	return report, err
+}
+
+// storedOverride asks the owner for the text of a key's override, which is "" if it has none.
+func (e *Engine) storedOverride(ctx context.Context, pl *rules.Plan, id bucket.ID) (string, error) {
+	read := e.store.Get
+	if pl.Policy.CreditLimit() >= 0 { // a balance without its top-ups would be wrong
+		read = e.store.Find
+	}
+	override, _, err := read(ctx, id)
+	return override.Text, err
 }
 
 // Read reads the usage of a key, and retries while it moves to another owner.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/engine/observe/activity"
+	"github.com/drossel-dev/drossel/node/internal/engine/readings"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
 	"github.com/drossel-dev/drossel/node/overview"
 )
@@ -29,7 +30,7 @@ func sumLimits(set *rules.Set, lines []activity.Line) (all []overview.LimitActiv
 		}
 		all = append(all, overview.LimitActivity{
 			Policy: l.Policy.Name, Limit: l.Name, Unit: unit, Denied: counts.Denied, TooLarge: counts.TooLarge,
-			Charged: decimal(counts.Charged, unit == policy.Price && l.Policy.PricedUnits() != nil),
+			Charged: readings.Decimal(counts.Charged, unit == policy.Price && l.Policy.PricedUnits() != nil),
 		})
 	}
 	return all
@@ -39,7 +40,7 @@ func sumModels(lines []*activity.ModelLine) (all []overview.ModelActivity) {
 	for _, l := range activity.SumModels(lines) {
 		all = append(all, overview.ModelActivity{
 			Model: l.Model, Entry: l.Entry, Calls: l.Calls, InputTokens: l.Input, CachedTokens: l.Cached,
-			OutputTokens: l.Output, Price: decimal(l.Price, true), Guessed: l.Guessed, NoCachePrice: l.NoCachePrice,
+			OutputTokens: l.Output, Price: readings.Decimal(l.Price, true), Guessed: l.Guessed, NoCachePrice: l.NoCachePrice,
 		})
 	}
 	return all

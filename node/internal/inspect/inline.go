@@ -63,7 +63,7 @@ func (u *Usage) inlineUsage(name string, report readings.InlineReport) []overvie
 			limit = rules.WindowName(b.Window)
 		}
 		plan := rules.Plan{Inline: true, Limits: []policy.Limit{{Name: overview.LimitName(name, limit), Limit: b.Limit}}}
-		all = append(all, limitUsage(&plan, 0, b.Reading, u.Cluster.TimeOfDay()))
+		all = append(all, readings.Describe(&plan, 0, b.Reading, u.Cluster.TimeOfDay()))
 	}
 	return all
 }

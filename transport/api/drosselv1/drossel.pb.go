@@ -17,13 +17,13 @@
 package drosselv1
 
 import (
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
-
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
 )
 
 const (
@@ -261,7 +261,7 @@ type CheckRequest struct {
 	// In a batch, defer the check with needs_reservation if its policies count requests in flight.
 	CanReserve bool `protobuf:"varint,14,opt,name=can_reserve,json=canReserve,proto3" json:"can_reserve,omitempty"`
 	// The check precedes its request. A policy with cost.after then denies it unless its cost fits,
-	// instead of charging it as past usage.
+	// instead of charging it as past usage. With check_only, the decision omits limits.
 	Admission     bool `protobuf:"varint,15,opt,name=admission,proto3" json:"admission,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -502,7 +502,10 @@ type Decision struct {
 	// The owner of the API key that was verified. Absent if there was none.
 	Identity *Identity `protobuf:"bytes,30,opt,name=identity,proto3" json:"identity,omitempty"`
 	// The decision of each window, shortest first, if the inline limit has several.
-	Windows       []*Decision `protobuf:"bytes,31,rep,name=windows,proto3" json:"windows,omitempty"`
+	Windows []*Decision `protobuf:"bytes,31,rep,name=windows,proto3" json:"windows,omitempty"`
+	// Every enforced limit of the request's keys, if it consumes nothing and is no admission. Absent if
+	// a fallback has decided, some count cannot be read, or the sender is refused.
+	Limits        *LimitList `protobuf:"bytes,32,opt,name=limits,proto3" json:"limits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -691,6 +694,192 @@ func (x *Decision) GetWindows() []*Decision {
 	return nil
 }
 
+func (x *Decision) GetLimits() *LimitList {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+// LimitList is empty if nothing limits the request.
+type LimitList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Items         []*LimitUsage          `protobuf:"bytes,1,rep,name=items,proto3" json:"items,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LimitList) Reset() {
+	*x = LimitList{}
+	mi := &file_drosselv1_drossel_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LimitList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LimitList) ProtoMessage() {}
+
+func (x *LimitList) ProtoReflect() protoreflect.Message {
+	mi := &file_drosselv1_drossel_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LimitList.ProtoReflect.Descriptor instead.
+func (*LimitList) Descriptor() ([]byte, []int) {
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *LimitList) GetItems() []*LimitUsage {
+	if x != nil {
+		return x.Items
+	}
+	return nil
+}
+
+// LimitUsage is the state of one limit of a key. Amounts are exact decimals, and prices are in the
+// currency.
+type LimitUsage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The limit's policy, or the name of an inline limit.
+	Policy string `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
+	Name   string `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	// What the limit counts. For a concurrency limit it is "in_flight".
+	Unit string `protobuf:"bytes,3,opt,name=unit,proto3" json:"unit,omitempty"`
+	// The included amount.
+	Limit string `protobuf:"bytes,4,opt,name=limit,proto3" json:"limit,omitempty"`
+	// How much is admitted beyond the included amount.
+	MaxOverage string `protobuf:"bytes,5,opt,name=max_overage,json=maxOverage,proto3" json:"max_overage,omitempty"`
+	// Includes overage, reservations and leased tokens.
+	Used    string `protobuf:"bytes,6,opt,name=used,proto3" json:"used,omitempty"`
+	Overage string `protobuf:"bytes,7,opt,name=overage,proto3" json:"overage,omitempty"`
+	// The part of used that open reservations hold.
+	Reserved  string `protobuf:"bytes,8,opt,name=reserved,proto3" json:"reserved,omitempty"`
+	Remaining string `protobuf:"bytes,9,opt,name=remaining,proto3" json:"remaining,omitempty"`
+	// The end of a quota's window, or when a rate will have refilled. Absent if it has, or never will.
+	Renews *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=renews,proto3" json:"renews,omitempty"`
+	// Set for prepaid credits: limit minus used, which is negative if the key is in debt.
+	Balance       string `protobuf:"bytes,11,opt,name=balance,proto3" json:"balance,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LimitUsage) Reset() {
+	*x = LimitUsage{}
+	mi := &file_drosselv1_drossel_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LimitUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LimitUsage) ProtoMessage() {}
+
+func (x *LimitUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_drosselv1_drossel_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LimitUsage.ProtoReflect.Descriptor instead.
+func (*LimitUsage) Descriptor() ([]byte, []int) {
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *LimitUsage) GetPolicy() string {
+	if x != nil {
+		return x.Policy
+	}
+	return ""
+}
+
+func (x *LimitUsage) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *LimitUsage) GetUnit() string {
+	if x != nil {
+		return x.Unit
+	}
+	return ""
+}
+
+func (x *LimitUsage) GetLimit() string {
+	if x != nil {
+		return x.Limit
+	}
+	return ""
+}
+
+func (x *LimitUsage) GetMaxOverage() string {
+	if x != nil {
+		return x.MaxOverage
+	}
+	return ""
+}
+
+func (x *LimitUsage) GetUsed() string {
+	if x != nil {
+		return x.Used
+	}
+	return ""
+}
+
+func (x *LimitUsage) GetOverage() string {
+	if x != nil {
+		return x.Overage
+	}
+	return ""
+}
+
+func (x *LimitUsage) GetReserved() string {
+	if x != nil {
+		return x.Reserved
+	}
+	return ""
+}
+
+func (x *LimitUsage) GetRemaining() string {
+	if x != nil {
+		return x.Remaining
+	}
+	return ""
+}
+
+func (x *LimitUsage) GetRenews() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Renews
+	}
+	return nil
+}
+
+func (x *LimitUsage) GetBalance() string {
+	if x != nil {
+		return x.Balance
+	}
+	return ""
+}
+
 type Identity struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	User   string                 `protobuf:"bytes,1,opt,name=user,proto3" json:"user,omitempty"`
@@ -703,7 +892,7 @@ type Identity struct {
 
 func (x *Identity) Reset() {
 	*x = Identity{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[3]
+	mi := &file_drosselv1_drossel_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -715,7 +904,7 @@ func (x *Identity) String() string {
 func (*Identity) ProtoMessage() {}
 
 func (x *Identity) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[3]
+	mi := &file_drosselv1_drossel_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -728,7 +917,7 @@ func (x *Identity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identity.ProtoReflect.Descriptor instead.
 func (*Identity) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{3}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Identity) GetUser() string {
@@ -766,7 +955,7 @@ type CheckBatchRequest struct {
 
 func (x *CheckBatchRequest) Reset() {
 	*x = CheckBatchRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[4]
+	mi := &file_drosselv1_drossel_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -778,7 +967,7 @@ func (x *CheckBatchRequest) String() string {
 func (*CheckBatchRequest) ProtoMessage() {}
 
 func (x *CheckBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[4]
+	mi := &file_drosselv1_drossel_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -791,7 +980,7 @@ func (x *CheckBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBatchRequest.ProtoReflect.Descriptor instead.
 func (*CheckBatchRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{4}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *CheckBatchRequest) GetChecks() []*CheckRequest {
@@ -829,7 +1018,7 @@ type Deferred struct {
 
 func (x *Deferred) Reset() {
 	*x = Deferred{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[5]
+	mi := &file_drosselv1_drossel_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -841,7 +1030,7 @@ func (x *Deferred) String() string {
 func (*Deferred) ProtoMessage() {}
 
 func (x *Deferred) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[5]
+	mi := &file_drosselv1_drossel_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -854,7 +1043,7 @@ func (x *Deferred) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deferred.ProtoReflect.Descriptor instead.
 func (*Deferred) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{5}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Deferred) GetLongestWait() *durationpb.Duration {
@@ -891,7 +1080,7 @@ type CheckBatchResponse struct {
 
 func (x *CheckBatchResponse) Reset() {
 	*x = CheckBatchResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[6]
+	mi := &file_drosselv1_drossel_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -903,7 +1092,7 @@ func (x *CheckBatchResponse) String() string {
 func (*CheckBatchResponse) ProtoMessage() {}
 
 func (x *CheckBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[6]
+	mi := &file_drosselv1_drossel_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -916,7 +1105,7 @@ func (x *CheckBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBatchResponse.ProtoReflect.Descriptor instead.
 func (*CheckBatchResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{6}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *CheckBatchResponse) GetResults() []*Result {
@@ -976,7 +1165,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[7]
+	mi := &file_drosselv1_drossel_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -988,7 +1177,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[7]
+	mi := &file_drosselv1_drossel_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1001,7 +1190,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{7}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Result) GetResult() isResult_Result {
@@ -1074,7 +1263,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[8]
+	mi := &file_drosselv1_drossel_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1086,7 +1275,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[8]
+	mi := &file_drosselv1_drossel_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1099,7 +1288,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{8}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Error) GetCode() int32 {
@@ -1135,7 +1324,7 @@ type LimitsKey struct {
 
 func (x *LimitsKey) Reset() {
 	*x = LimitsKey{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[9]
+	mi := &file_drosselv1_drossel_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1147,7 +1336,7 @@ func (x *LimitsKey) String() string {
 func (*LimitsKey) ProtoMessage() {}
 
 func (x *LimitsKey) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[9]
+	mi := &file_drosselv1_drossel_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1160,7 +1349,7 @@ func (x *LimitsKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitsKey.ProtoReflect.Descriptor instead.
 func (*LimitsKey) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{9}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LimitsKey) GetPolicy() string {
@@ -1190,7 +1379,7 @@ type KeyLimits struct {
 
 func (x *KeyLimits) Reset() {
 	*x = KeyLimits{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[10]
+	mi := &file_drosselv1_drossel_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1202,7 +1391,7 @@ func (x *KeyLimits) String() string {
 func (*KeyLimits) ProtoMessage() {}
 
 func (x *KeyLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[10]
+	mi := &file_drosselv1_drossel_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1215,7 +1404,7 @@ func (x *KeyLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyLimits.ProtoReflect.Descriptor instead.
 func (*KeyLimits) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{10}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *KeyLimits) GetKey() *LimitsKey {
@@ -1241,7 +1430,7 @@ type SetLimitsRequest struct {
 
 func (x *SetLimitsRequest) Reset() {
 	*x = SetLimitsRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[11]
+	mi := &file_drosselv1_drossel_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1253,7 +1442,7 @@ func (x *SetLimitsRequest) String() string {
 func (*SetLimitsRequest) ProtoMessage() {}
 
 func (x *SetLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[11]
+	mi := &file_drosselv1_drossel_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1266,7 +1455,7 @@ func (x *SetLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimitsRequest.ProtoReflect.Descriptor instead.
 func (*SetLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{11}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SetLimitsRequest) GetKeys() []*KeyLimits {
@@ -1285,7 +1474,7 @@ type SetLimitsResponse struct {
 
 func (x *SetLimitsResponse) Reset() {
 	*x = SetLimitsResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[12]
+	mi := &file_drosselv1_drossel_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1297,7 +1486,7 @@ func (x *SetLimitsResponse) String() string {
 func (*SetLimitsResponse) ProtoMessage() {}
 
 func (x *SetLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[12]
+	mi := &file_drosselv1_drossel_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1310,7 +1499,7 @@ func (x *SetLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimitsResponse.ProtoReflect.Descriptor instead.
 func (*SetLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{12}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SetLimitsResponse) GetResults() []*KeyResult {
@@ -1334,7 +1523,7 @@ type KeyResult struct {
 
 func (x *KeyResult) Reset() {
 	*x = KeyResult{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[13]
+	mi := &file_drosselv1_drossel_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1346,7 +1535,7 @@ func (x *KeyResult) String() string {
 func (*KeyResult) ProtoMessage() {}
 
 func (x *KeyResult) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[13]
+	mi := &file_drosselv1_drossel_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1359,7 +1548,7 @@ func (x *KeyResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyResult.ProtoReflect.Descriptor instead.
 func (*KeyResult) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{13}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *KeyResult) GetResult() isKeyResult_Result {
@@ -1422,7 +1611,7 @@ type Stored struct {
 
 func (x *Stored) Reset() {
 	*x = Stored{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[14]
+	mi := &file_drosselv1_drossel_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1434,7 +1623,7 @@ func (x *Stored) String() string {
 func (*Stored) ProtoMessage() {}
 
 func (x *Stored) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[14]
+	mi := &file_drosselv1_drossel_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1447,7 +1636,7 @@ func (x *Stored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stored.ProtoReflect.Descriptor instead.
 func (*Stored) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{14}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Stored) GetNumber() uint64 {
@@ -1494,7 +1683,7 @@ type GetLimitsRequest struct {
 
 func (x *GetLimitsRequest) Reset() {
 	*x = GetLimitsRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[15]
+	mi := &file_drosselv1_drossel_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1506,7 +1695,7 @@ func (x *GetLimitsRequest) String() string {
 func (*GetLimitsRequest) ProtoMessage() {}
 
 func (x *GetLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[15]
+	mi := &file_drosselv1_drossel_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1519,7 +1708,7 @@ func (x *GetLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLimitsRequest.ProtoReflect.Descriptor instead.
 func (*GetLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{15}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *GetLimitsRequest) GetKey() *LimitsKey {
@@ -1540,7 +1729,7 @@ type GetLimitsResponse struct {
 
 func (x *GetLimitsResponse) Reset() {
 	*x = GetLimitsResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[16]
+	mi := &file_drosselv1_drossel_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1552,7 +1741,7 @@ func (x *GetLimitsResponse) String() string {
 func (*GetLimitsResponse) ProtoMessage() {}
 
 func (x *GetLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[16]
+	mi := &file_drosselv1_drossel_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1565,7 +1754,7 @@ func (x *GetLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLimitsResponse.ProtoReflect.Descriptor instead.
 func (*GetLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{16}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetLimitsResponse) GetLimits() string {
@@ -1606,7 +1795,7 @@ type ListLimitsRequest struct {
 
 func (x *ListLimitsRequest) Reset() {
 	*x = ListLimitsRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[17]
+	mi := &file_drosselv1_drossel_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1618,7 +1807,7 @@ func (x *ListLimitsRequest) String() string {
 func (*ListLimitsRequest) ProtoMessage() {}
 
 func (x *ListLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[17]
+	mi := &file_drosselv1_drossel_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1631,7 +1820,7 @@ func (x *ListLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLimitsRequest.ProtoReflect.Descriptor instead.
 func (*ListLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{17}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListLimitsRequest) GetPolicy() string {
@@ -1677,7 +1866,7 @@ type ListLimitsResponse struct {
 
 func (x *ListLimitsResponse) Reset() {
 	*x = ListLimitsResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[18]
+	mi := &file_drosselv1_drossel_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1689,7 +1878,7 @@ func (x *ListLimitsResponse) String() string {
 func (*ListLimitsResponse) ProtoMessage() {}
 
 func (x *ListLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[18]
+	mi := &file_drosselv1_drossel_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1702,7 +1891,7 @@ func (x *ListLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLimitsResponse.ProtoReflect.Descriptor instead.
 func (*ListLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{18}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListLimitsResponse) GetKeys() []*ListedKey {
@@ -1741,7 +1930,7 @@ type ListedKey struct {
 
 func (x *ListedKey) Reset() {
 	*x = ListedKey{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[19]
+	mi := &file_drosselv1_drossel_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1753,7 +1942,7 @@ func (x *ListedKey) String() string {
 func (*ListedKey) ProtoMessage() {}
 
 func (x *ListedKey) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[19]
+	mi := &file_drosselv1_drossel_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1766,7 +1955,7 @@ func (x *ListedKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedKey.ProtoReflect.Descriptor instead.
 func (*ListedKey) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{19}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListedKey) GetPolicy() string {
@@ -1840,7 +2029,7 @@ type ReserveRequest struct {
 
 func (x *ReserveRequest) Reset() {
 	*x = ReserveRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[20]
+	mi := &file_drosselv1_drossel_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1852,7 +2041,7 @@ func (x *ReserveRequest) String() string {
 func (*ReserveRequest) ProtoMessage() {}
 
 func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[20]
+	mi := &file_drosselv1_drossel_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1865,7 +2054,7 @@ func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveRequest.ProtoReflect.Descriptor instead.
 func (*ReserveRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{20}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReserveRequest) GetRequest() *CheckRequest {
@@ -1964,7 +2153,7 @@ type Reservation struct {
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[21]
+	mi := &file_drosselv1_drossel_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1976,7 +2165,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[21]
+	mi := &file_drosselv1_drossel_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1989,7 +2178,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{21}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Reservation) GetDecision() *Decision {
@@ -2068,7 +2257,7 @@ type BeginRequest struct {
 
 func (x *BeginRequest) Reset() {
 	*x = BeginRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[22]
+	mi := &file_drosselv1_drossel_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2080,7 +2269,7 @@ func (x *BeginRequest) String() string {
 func (*BeginRequest) ProtoMessage() {}
 
 func (x *BeginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[22]
+	mi := &file_drosselv1_drossel_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2093,7 +2282,7 @@ func (x *BeginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginRequest.ProtoReflect.Descriptor instead.
 func (*BeginRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{22}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *BeginRequest) GetId() string {
@@ -2121,7 +2310,7 @@ type ExtendRequest struct {
 
 func (x *ExtendRequest) Reset() {
 	*x = ExtendRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[23]
+	mi := &file_drosselv1_drossel_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2133,7 +2322,7 @@ func (x *ExtendRequest) String() string {
 func (*ExtendRequest) ProtoMessage() {}
 
 func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[23]
+	mi := &file_drosselv1_drossel_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2146,7 +2335,7 @@ func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendRequest.ProtoReflect.Descriptor instead.
 func (*ExtendRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{23}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ExtendRequest) GetId() string {
@@ -2186,7 +2375,7 @@ type SettleRequest struct {
 
 func (x *SettleRequest) Reset() {
 	*x = SettleRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[24]
+	mi := &file_drosselv1_drossel_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2198,7 +2387,7 @@ func (x *SettleRequest) String() string {
 func (*SettleRequest) ProtoMessage() {}
 
 func (x *SettleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[24]
+	mi := &file_drosselv1_drossel_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2211,7 +2400,7 @@ func (x *SettleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRequest.ProtoReflect.Descriptor instead.
 func (*SettleRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{24}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *SettleRequest) GetId() string {
@@ -2280,7 +2469,7 @@ type Served struct {
 
 func (x *Served) Reset() {
 	*x = Served{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[25]
+	mi := &file_drosselv1_drossel_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2292,7 +2481,7 @@ func (x *Served) String() string {
 func (*Served) ProtoMessage() {}
 
 func (x *Served) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[25]
+	mi := &file_drosselv1_drossel_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2305,7 +2494,7 @@ func (x *Served) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Served.ProtoReflect.Descriptor instead.
 func (*Served) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{25}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Served) GetModel() string {
@@ -2379,7 +2568,7 @@ type Settlement struct {
 
 func (x *Settlement) Reset() {
 	*x = Settlement{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[26]
+	mi := &file_drosselv1_drossel_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2391,7 +2580,7 @@ func (x *Settlement) String() string {
 func (*Settlement) ProtoMessage() {}
 
 func (x *Settlement) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[26]
+	mi := &file_drosselv1_drossel_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2404,7 +2593,7 @@ func (x *Settlement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settlement.ProtoReflect.Descriptor instead.
 func (*Settlement) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{26}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Settlement) GetUsed() map[string]int64 {
@@ -2440,7 +2629,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[27]
+	mi := &file_drosselv1_drossel_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2452,7 +2641,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[27]
+	mi := &file_drosselv1_drossel_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2465,7 +2654,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{27}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CancelRequest) GetId() string {
@@ -2497,7 +2686,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[28]
+	mi := &file_drosselv1_drossel_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2509,7 +2698,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[28]
+	mi := &file_drosselv1_drossel_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2522,7 +2711,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{30}
 }
 
 // LeaseRequest is the Go client's request about a check that it decides locally. The rules that a
@@ -2547,7 +2736,7 @@ type LeaseRequest struct {
 
 func (x *LeaseRequest) Reset() {
 	*x = LeaseRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[29]
+	mi := &file_drosselv1_drossel_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2559,7 +2748,7 @@ func (x *LeaseRequest) String() string {
 func (*LeaseRequest) ProtoMessage() {}
 
 func (x *LeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[29]
+	mi := &file_drosselv1_drossel_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2572,7 +2761,7 @@ func (x *LeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRequest.ProtoReflect.Descriptor instead.
 func (*LeaseRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{29}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LeaseRequest) GetCheck() *CheckRequest {
@@ -2639,7 +2828,7 @@ type LeaseGrant struct {
 
 func (x *LeaseGrant) Reset() {
 	*x = LeaseGrant{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[30]
+	mi := &file_drosselv1_drossel_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2651,7 +2840,7 @@ func (x *LeaseGrant) String() string {
 func (*LeaseGrant) ProtoMessage() {}
 
 func (x *LeaseGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[30]
+	mi := &file_drosselv1_drossel_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2664,7 +2853,7 @@ func (x *LeaseGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseGrant.ProtoReflect.Descriptor instead.
 func (*LeaseGrant) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{30}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LeaseGrant) GetConfirmed() bool {
@@ -2723,7 +2912,7 @@ type LeaseRequest_Turn struct {
 
 func (x *LeaseRequest_Turn) Reset() {
 	*x = LeaseRequest_Turn{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[41]
+	mi := &file_drosselv1_drossel_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2735,7 +2924,7 @@ func (x *LeaseRequest_Turn) String() string {
 func (*LeaseRequest_Turn) ProtoMessage() {}
 
 func (x *LeaseRequest_Turn) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[41]
+	mi := &file_drosselv1_drossel_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2748,7 +2937,7 @@ func (x *LeaseRequest_Turn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRequest_Turn.ProtoReflect.Descriptor instead.
 func (*LeaseRequest_Turn) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{29, 0}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{31, 0}
 }
 
 func (x *LeaseRequest_Turn) GetCheck() uint32 {
@@ -2799,7 +2988,7 @@ type LeaseRequest_Purse struct {
 
 func (x *LeaseRequest_Purse) Reset() {
 	*x = LeaseRequest_Purse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[42]
+	mi := &file_drosselv1_drossel_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2811,7 +3000,7 @@ func (x *LeaseRequest_Purse) String() string {
 func (*LeaseRequest_Purse) ProtoMessage() {}
 
 func (x *LeaseRequest_Purse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[42]
+	mi := &file_drosselv1_drossel_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2824,7 +3013,7 @@ func (x *LeaseRequest_Purse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRequest_Purse.ProtoReflect.Descriptor instead.
 func (*LeaseRequest_Purse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{29, 1}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{31, 1}
 }
 
 func (x *LeaseRequest_Purse) GetNumber() uint64 {
@@ -2902,7 +3091,7 @@ type LeaseRequest_Decided struct {
 
 func (x *LeaseRequest_Decided) Reset() {
 	*x = LeaseRequest_Decided{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[43]
+	mi := &file_drosselv1_drossel_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2914,7 +3103,7 @@ func (x *LeaseRequest_Decided) String() string {
 func (*LeaseRequest_Decided) ProtoMessage() {}
 
 func (x *LeaseRequest_Decided) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[43]
+	mi := &file_drosselv1_drossel_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2927,7 +3116,7 @@ func (x *LeaseRequest_Decided) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRequest_Decided.ProtoReflect.Descriptor instead.
 func (*LeaseRequest_Decided) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{29, 2}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{31, 2}
 }
 
 func (x *LeaseRequest_Decided) GetAllowed() uint32 {
@@ -2999,7 +3188,7 @@ type LeaseGrant_NextTurn struct {
 
 func (x *LeaseGrant_NextTurn) Reset() {
 	*x = LeaseGrant_NextTurn{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[44]
+	mi := &file_drosselv1_drossel_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3011,7 +3200,7 @@ func (x *LeaseGrant_NextTurn) String() string {
 func (*LeaseGrant_NextTurn) ProtoMessage() {}
 
 func (x *LeaseGrant_NextTurn) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[44]
+	mi := &file_drosselv1_drossel_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3024,7 +3213,7 @@ func (x *LeaseGrant_NextTurn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseGrant_NextTurn.ProtoReflect.Descriptor instead.
 func (*LeaseGrant_NextTurn) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{30, 0}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{32, 0}
 }
 
 func (x *LeaseGrant_NextTurn) GetDenyFor() int64 {
@@ -3062,7 +3251,7 @@ type LeaseGrant_Terms struct {
 
 func (x *LeaseGrant_Terms) Reset() {
 	*x = LeaseGrant_Terms{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[45]
+	mi := &file_drosselv1_drossel_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3074,7 +3263,7 @@ func (x *LeaseGrant_Terms) String() string {
 func (*LeaseGrant_Terms) ProtoMessage() {}
 
 func (x *LeaseGrant_Terms) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[45]
+	mi := &file_drosselv1_drossel_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3087,7 +3276,7 @@ func (x *LeaseGrant_Terms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseGrant_Terms.ProtoReflect.Descriptor instead.
 func (*LeaseGrant_Terms) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{30, 1}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{32, 1}
 }
 
 func (x *LeaseGrant_Terms) GetId() uint64 {
@@ -3133,7 +3322,7 @@ type LeaseGrant_Limit struct {
 
 func (x *LeaseGrant_Limit) Reset() {
 	*x = LeaseGrant_Limit{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[46]
+	mi := &file_drosselv1_drossel_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3145,7 +3334,7 @@ func (x *LeaseGrant_Limit) String() string {
 func (*LeaseGrant_Limit) ProtoMessage() {}
 
 func (x *LeaseGrant_Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[46]
+	mi := &file_drosselv1_drossel_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3158,7 +3347,7 @@ func (x *LeaseGrant_Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseGrant_Limit.ProtoReflect.Descriptor instead.
 func (*LeaseGrant_Limit) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{30, 2}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{32, 2}
 }
 
 func (x *LeaseGrant_Limit) GetWindow() bool {
@@ -3222,7 +3411,7 @@ type LeaseGrant_Answer struct {
 
 func (x *LeaseGrant_Answer) Reset() {
 	*x = LeaseGrant_Answer{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[47]
+	mi := &file_drosselv1_drossel_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3234,7 +3423,7 @@ func (x *LeaseGrant_Answer) String() string {
 func (*LeaseGrant_Answer) ProtoMessage() {}
 
 func (x *LeaseGrant_Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[47]
+	mi := &file_drosselv1_drossel_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3247,7 +3436,7 @@ func (x *LeaseGrant_Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseGrant_Answer.ProtoReflect.Descriptor instead.
 func (*LeaseGrant_Answer) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{30, 3}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{32, 3}
 }
 
 func (x *LeaseGrant_Answer) GetNumber() uint64 {
@@ -3339,7 +3528,7 @@ var File_drosselv1_drossel_proto protoreflect.FileDescriptor
 const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\n" +
 	"\x17drosselv1/drossel.proto\x12\n" +
-	"drossel.v1\x1a\x1egoogle/protobuf/duration.proto\"\xa2\x05\n" +
+	"drossel.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa2\x05\n" +
 	"\fCheckRequest\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x15\n" +
 	"\x03key\x18\x02 \x01(\fH\x00R\x03key\x88\x01\x01\x12H\n" +
@@ -3373,7 +3562,7 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x05Limit\x12\x12\n" +
 	"\x04rate\x18\x01 \x01(\tR\x04rate\x12\x19\n" +
 	"\x05burst\x18\x02 \x01(\x03H\x00R\x05burst\x88\x01\x01B\b\n" +
-	"\x06_burst\"\xd1\x06\n" +
+	"\x06_burst\"\x80\a\n" +
 	"\bDecision\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x03R\x05limit\x12\x1c\n" +
@@ -3401,9 +3590,27 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x06waited\x18\x13 \x01(\v2\x19.google.protobuf.DurationR\x06waited\x12\x18\n" +
 	"\arefills\x18\x14 \x01(\bR\arefills\x120\n" +
 	"\bidentity\x18\x1e \x01(\v2\x14.drossel.v1.IdentityR\bidentity\x12.\n" +
-	"\awindows\x18\x1f \x03(\v2\x14.drossel.v1.DecisionR\awindowsB\x0e\n" +
+	"\awindows\x18\x1f \x03(\v2\x14.drossel.v1.DecisionR\awindows\x12-\n" +
+	"\x06limits\x18  \x01(\v2\x15.drossel.v1.LimitListR\x06limitsB\x0e\n" +
 	"\f_retry_afterB\a\n" +
-	"\x05_wait\"J\n" +
+	"\x05_wait\"9\n" +
+	"\tLimitList\x12,\n" +
+	"\x05items\x18\x01 \x03(\v2\x16.drossel.v1.LimitUsageR\x05items\"\xb9\x02\n" +
+	"\n" +
+	"LimitUsage\x12\x16\n" +
+	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
+	"\x04unit\x18\x03 \x01(\tR\x04unit\x12\x14\n" +
+	"\x05limit\x18\x04 \x01(\tR\x05limit\x12\x1f\n" +
+	"\vmax_overage\x18\x05 \x01(\tR\n" +
+	"maxOverage\x12\x12\n" +
+	"\x04used\x18\x06 \x01(\tR\x04used\x12\x18\n" +
+	"\aoverage\x18\a \x01(\tR\aoverage\x12\x1a\n" +
+	"\breserved\x18\b \x01(\tR\breserved\x12\x1c\n" +
+	"\tremaining\x18\t \x01(\tR\tremaining\x122\n" +
+	"\x06renews\x18\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\x06renews\x12\x18\n" +
+	"\abalance\x18\v \x01(\tR\abalance\"J\n" +
 	"\bIdentity\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -3693,140 +3900,146 @@ func file_drosselv1_drossel_proto_rawDescGZIP() []byte {
 }
 
 var file_drosselv1_drossel_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_drosselv1_drossel_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_drosselv1_drossel_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_drosselv1_drossel_proto_goTypes = []any{
-	(Refusal)(0),                 // 0: drossel.v1.Refusal
-	(DecidedBy)(0),               // 1: drossel.v1.DecidedBy
-	(*CheckRequest)(nil),         // 2: drossel.v1.CheckRequest
-	(*Limit)(nil),                // 3: drossel.v1.Limit
-	(*Decision)(nil),             // 4: drossel.v1.Decision
-	(*Identity)(nil),             // 5: drossel.v1.Identity
-	(*CheckBatchRequest)(nil),    // 6: drossel.v1.CheckBatchRequest
-	(*Deferred)(nil),             // 7: drossel.v1.Deferred
-	(*CheckBatchResponse)(nil),   // 8: drossel.v1.CheckBatchResponse
-	(*Result)(nil),               // 9: drossel.v1.Result
-	(*Error)(nil),                // 10: drossel.v1.Error
-	(*LimitsKey)(nil),            // 11: drossel.v1.LimitsKey
-	(*KeyLimits)(nil),            // 12: drossel.v1.KeyLimits
-	(*SetLimitsRequest)(nil),     // 13: drossel.v1.SetLimitsRequest
-	(*SetLimitsResponse)(nil),    // 14: drossel.v1.SetLimitsResponse
-	(*KeyResult)(nil),            // 15: drossel.v1.KeyResult
-	(*Stored)(nil),               // 16: drossel.v1.Stored
-	(*GetLimitsRequest)(nil),     // 17: drossel.v1.GetLimitsRequest
-	(*GetLimitsResponse)(nil),    // 18: drossel.v1.GetLimitsResponse
-	(*ListLimitsRequest)(nil),    // 19: drossel.v1.ListLimitsRequest
-	(*ListLimitsResponse)(nil),   // 20: drossel.v1.ListLimitsResponse
-	(*ListedKey)(nil),            // 21: drossel.v1.ListedKey
-	(*ReserveRequest)(nil),       // 22: drossel.v1.ReserveRequest
-	(*Reservation)(nil),          // 23: drossel.v1.Reservation
-	(*BeginRequest)(nil),         // 24: drossel.v1.BeginRequest
-	(*ExtendRequest)(nil),        // 25: drossel.v1.ExtendRequest
-	(*SettleRequest)(nil),        // 26: drossel.v1.SettleRequest
-	(*Served)(nil),               // 27: drossel.v1.Served
-	(*Settlement)(nil),           // 28: drossel.v1.Settlement
-	(*CancelRequest)(nil),        // 29: drossel.v1.CancelRequest
-	(*CancelResponse)(nil),       // 30: drossel.v1.CancelResponse
-	(*LeaseRequest)(nil),         // 31: drossel.v1.LeaseRequest
-	(*LeaseGrant)(nil),           // 32: drossel.v1.LeaseGrant
-	nil,                          // 33: drossel.v1.CheckRequest.AttributesEntry
-	nil,                          // 34: drossel.v1.CheckRequest.CostsEntry
-	nil,                          // 35: drossel.v1.ReserveRequest.KnownEntry
-	nil,                          // 36: drossel.v1.ReserveRequest.MaximumEntry
-	nil,                          // 37: drossel.v1.Reservation.CostsEntry
-	nil,                          // 38: drossel.v1.ExtendRequest.CostsEntry
-	nil,                          // 39: drossel.v1.SettleRequest.UsedEntry
-	nil,                          // 40: drossel.v1.Served.MediaEntry
-	nil,                          // 41: drossel.v1.Served.ToolsEntry
-	nil,                          // 42: drossel.v1.Settlement.UsedEntry
-	(*LeaseRequest_Turn)(nil),    // 43: drossel.v1.LeaseRequest.Turn
-	(*LeaseRequest_Purse)(nil),   // 44: drossel.v1.LeaseRequest.Purse
-	(*LeaseRequest_Decided)(nil), // 45: drossel.v1.LeaseRequest.Decided
-	(*LeaseGrant_NextTurn)(nil),  // 46: drossel.v1.LeaseGrant.NextTurn
-	(*LeaseGrant_Terms)(nil),     // 47: drossel.v1.LeaseGrant.Terms
-	(*LeaseGrant_Limit)(nil),     // 48: drossel.v1.LeaseGrant.Limit
-	(*LeaseGrant_Answer)(nil),    // 49: drossel.v1.LeaseGrant.Answer
-	(*durationpb.Duration)(nil),  // 50: google.protobuf.Duration
+	(Refusal)(0),                  // 0: drossel.v1.Refusal
+	(DecidedBy)(0),                // 1: drossel.v1.DecidedBy
+	(*CheckRequest)(nil),          // 2: drossel.v1.CheckRequest
+	(*Limit)(nil),                 // 3: drossel.v1.Limit
+	(*Decision)(nil),              // 4: drossel.v1.Decision
+	(*LimitList)(nil),             // 5: drossel.v1.LimitList
+	(*LimitUsage)(nil),            // 6: drossel.v1.LimitUsage
+	(*Identity)(nil),              // 7: drossel.v1.Identity
+	(*CheckBatchRequest)(nil),     // 8: drossel.v1.CheckBatchRequest
+	(*Deferred)(nil),              // 9: drossel.v1.Deferred
+	(*CheckBatchResponse)(nil),    // 10: drossel.v1.CheckBatchResponse
+	(*Result)(nil),                // 11: drossel.v1.Result
+	(*Error)(nil),                 // 12: drossel.v1.Error
+	(*LimitsKey)(nil),             // 13: drossel.v1.LimitsKey
+	(*KeyLimits)(nil),             // 14: drossel.v1.KeyLimits
+	(*SetLimitsRequest)(nil),      // 15: drossel.v1.SetLimitsRequest
+	(*SetLimitsResponse)(nil),     // 16: drossel.v1.SetLimitsResponse
+	(*KeyResult)(nil),             // 17: drossel.v1.KeyResult
+	(*Stored)(nil),                // 18: drossel.v1.Stored
+	(*GetLimitsRequest)(nil),      // 19: drossel.v1.GetLimitsRequest
+	(*GetLimitsResponse)(nil),     // 20: drossel.v1.GetLimitsResponse
+	(*ListLimitsRequest)(nil),     // 21: drossel.v1.ListLimitsRequest
+	(*ListLimitsResponse)(nil),    // 22: drossel.v1.ListLimitsResponse
+	(*ListedKey)(nil),             // 23: drossel.v1.ListedKey
+	(*ReserveRequest)(nil),        // 24: drossel.v1.ReserveRequest
+	(*Reservation)(nil),           // 25: drossel.v1.Reservation
+	(*BeginRequest)(nil),          // 26: drossel.v1.BeginRequest
+	(*ExtendRequest)(nil),         // 27: drossel.v1.ExtendRequest
+	(*SettleRequest)(nil),         // 28: drossel.v1.SettleRequest
+	(*Served)(nil),                // 29: drossel.v1.Served
+	(*Settlement)(nil),            // 30: drossel.v1.Settlement
+	(*CancelRequest)(nil),         // 31: drossel.v1.CancelRequest
+	(*CancelResponse)(nil),        // 32: drossel.v1.CancelResponse
+	(*LeaseRequest)(nil),          // 33: drossel.v1.LeaseRequest
+	(*LeaseGrant)(nil),            // 34: drossel.v1.LeaseGrant
+	nil,                           // 35: drossel.v1.CheckRequest.AttributesEntry
+	nil,                           // 36: drossel.v1.CheckRequest.CostsEntry
+	nil,                           // 37: drossel.v1.ReserveRequest.KnownEntry
+	nil,                           // 38: drossel.v1.ReserveRequest.MaximumEntry
+	nil,                           // 39: drossel.v1.Reservation.CostsEntry
+	nil,                           // 40: drossel.v1.ExtendRequest.CostsEntry
+	nil,                           // 41: drossel.v1.SettleRequest.UsedEntry
+	nil,                           // 42: drossel.v1.Served.MediaEntry
+	nil,                           // 43: drossel.v1.Served.ToolsEntry
+	nil,                           // 44: drossel.v1.Settlement.UsedEntry
+	(*LeaseRequest_Turn)(nil),     // 45: drossel.v1.LeaseRequest.Turn
+	(*LeaseRequest_Purse)(nil),    // 46: drossel.v1.LeaseRequest.Purse
+	(*LeaseRequest_Decided)(nil),  // 47: drossel.v1.LeaseRequest.Decided
+	(*LeaseGrant_NextTurn)(nil),   // 48: drossel.v1.LeaseGrant.NextTurn
+	(*LeaseGrant_Terms)(nil),      // 49: drossel.v1.LeaseGrant.Terms
+	(*LeaseGrant_Limit)(nil),      // 50: drossel.v1.LeaseGrant.Limit
+	(*LeaseGrant_Answer)(nil),     // 51: drossel.v1.LeaseGrant.Answer
+	(*durationpb.Duration)(nil),   // 52: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 53: google.protobuf.Timestamp
 }
 var file_drosselv1_drossel_proto_depIdxs = []int32{
-	33, // 0: drossel.v1.CheckRequest.attributes:type_name -> drossel.v1.CheckRequest.AttributesEntry
-	34, // 1: drossel.v1.CheckRequest.costs:type_name -> drossel.v1.CheckRequest.CostsEntry
+	35, // 0: drossel.v1.CheckRequest.attributes:type_name -> drossel.v1.CheckRequest.AttributesEntry
+	36, // 1: drossel.v1.CheckRequest.costs:type_name -> drossel.v1.CheckRequest.CostsEntry
 	3,  // 2: drossel.v1.CheckRequest.limit:type_name -> drossel.v1.Limit
-	50, // 3: drossel.v1.CheckRequest.ago:type_name -> google.protobuf.Duration
-	50, // 4: drossel.v1.CheckRequest.max_wait:type_name -> google.protobuf.Duration
-	50, // 5: drossel.v1.Decision.retry_after:type_name -> google.protobuf.Duration
-	50, // 6: drossel.v1.Decision.reset_after:type_name -> google.protobuf.Duration
+	52, // 3: drossel.v1.CheckRequest.ago:type_name -> google.protobuf.Duration
+	52, // 4: drossel.v1.CheckRequest.max_wait:type_name -> google.protobuf.Duration
+	52, // 5: drossel.v1.Decision.retry_after:type_name -> google.protobuf.Duration
+	52, // 6: drossel.v1.Decision.reset_after:type_name -> google.protobuf.Duration
 	1,  // 7: drossel.v1.Decision.decided_by:type_name -> drossel.v1.DecidedBy
-	50, // 8: drossel.v1.Decision.window:type_name -> google.protobuf.Duration
-	50, // 9: drossel.v1.Decision.wait:type_name -> google.protobuf.Duration
+	52, // 8: drossel.v1.Decision.window:type_name -> google.protobuf.Duration
+	52, // 9: drossel.v1.Decision.wait:type_name -> google.protobuf.Duration
 	0,  // 10: drossel.v1.Decision.refusal:type_name -> drossel.v1.Refusal
-	50, // 11: drossel.v1.Decision.waited:type_name -> google.protobuf.Duration
-	5,  // 12: drossel.v1.Decision.identity:type_name -> drossel.v1.Identity
+	52, // 11: drossel.v1.Decision.waited:type_name -> google.protobuf.Duration
+	7,  // 12: drossel.v1.Decision.identity:type_name -> drossel.v1.Identity
 	4,  // 13: drossel.v1.Decision.windows:type_name -> drossel.v1.Decision
-	2,  // 14: drossel.v1.CheckBatchRequest.checks:type_name -> drossel.v1.CheckRequest
-	31, // 15: drossel.v1.CheckBatchRequest.leases:type_name -> drossel.v1.LeaseRequest
-	50, // 16: drossel.v1.Deferred.longest_wait:type_name -> google.protobuf.Duration
-	9,  // 17: drossel.v1.CheckBatchResponse.results:type_name -> drossel.v1.Result
-	32, // 18: drossel.v1.CheckBatchResponse.grants:type_name -> drossel.v1.LeaseGrant
-	4,  // 19: drossel.v1.Result.decision:type_name -> drossel.v1.Decision
-	10, // 20: drossel.v1.Result.error:type_name -> drossel.v1.Error
-	7,  // 21: drossel.v1.Result.deferred:type_name -> drossel.v1.Deferred
-	11, // 22: drossel.v1.KeyLimits.key:type_name -> drossel.v1.LimitsKey
-	12, // 23: drossel.v1.SetLimitsRequest.keys:type_name -> drossel.v1.KeyLimits
-	15, // 24: drossel.v1.SetLimitsResponse.results:type_name -> drossel.v1.KeyResult
-	16, // 25: drossel.v1.KeyResult.stored:type_name -> drossel.v1.Stored
-	10, // 26: drossel.v1.KeyResult.error:type_name -> drossel.v1.Error
-	11, // 27: drossel.v1.GetLimitsRequest.key:type_name -> drossel.v1.LimitsKey
-	21, // 28: drossel.v1.ListLimitsResponse.keys:type_name -> drossel.v1.ListedKey
-	2,  // 29: drossel.v1.ReserveRequest.request:type_name -> drossel.v1.CheckRequest
-	50, // 30: drossel.v1.ReserveRequest.life:type_name -> google.protobuf.Duration
-	35, // 31: drossel.v1.ReserveRequest.known:type_name -> drossel.v1.ReserveRequest.KnownEntry
-	36, // 32: drossel.v1.ReserveRequest.maximum:type_name -> drossel.v1.ReserveRequest.MaximumEntry
-	27, // 33: drossel.v1.ReserveRequest.requested:type_name -> drossel.v1.Served
-	4,  // 34: drossel.v1.Reservation.decision:type_name -> drossel.v1.Decision
-	37, // 35: drossel.v1.Reservation.costs:type_name -> drossel.v1.Reservation.CostsEntry
-	50, // 36: drossel.v1.Reservation.life:type_name -> google.protobuf.Duration
-	7,  // 37: drossel.v1.Reservation.deferred:type_name -> drossel.v1.Deferred
-	4,  // 38: drossel.v1.Reservation.limits:type_name -> drossel.v1.Decision
-	38, // 39: drossel.v1.ExtendRequest.costs:type_name -> drossel.v1.ExtendRequest.CostsEntry
-	39, // 40: drossel.v1.SettleRequest.used:type_name -> drossel.v1.SettleRequest.UsedEntry
-	27, // 41: drossel.v1.SettleRequest.served:type_name -> drossel.v1.Served
-	40, // 42: drossel.v1.Served.media:type_name -> drossel.v1.Served.MediaEntry
-	41, // 43: drossel.v1.Served.tools:type_name -> drossel.v1.Served.ToolsEntry
-	42, // 44: drossel.v1.Settlement.used:type_name -> drossel.v1.Settlement.UsedEntry
-	2,  // 45: drossel.v1.LeaseRequest.check:type_name -> drossel.v1.CheckRequest
-	44, // 46: drossel.v1.LeaseRequest.purse:type_name -> drossel.v1.LeaseRequest.Purse
-	45, // 47: drossel.v1.LeaseRequest.decided:type_name -> drossel.v1.LeaseRequest.Decided
-	43, // 48: drossel.v1.LeaseRequest.turn:type_name -> drossel.v1.LeaseRequest.Turn
-	47, // 49: drossel.v1.LeaseGrant.terms:type_name -> drossel.v1.LeaseGrant.Terms
-	49, // 50: drossel.v1.LeaseGrant.answer:type_name -> drossel.v1.LeaseGrant.Answer
-	46, // 51: drossel.v1.LeaseGrant.turn:type_name -> drossel.v1.LeaseGrant.NextTurn
-	48, // 52: drossel.v1.LeaseGrant.Terms.limits:type_name -> drossel.v1.LeaseGrant.Limit
-	4,  // 53: drossel.v1.LeaseGrant.Limit.decision:type_name -> drossel.v1.Decision
-	2,  // 54: drossel.v1.RateLimiter.Check:input_type -> drossel.v1.CheckRequest
-	6,  // 55: drossel.v1.RateLimiter.CheckBatch:input_type -> drossel.v1.CheckBatchRequest
-	13, // 56: drossel.v1.LimitsStore.SetLimits:input_type -> drossel.v1.SetLimitsRequest
-	17, // 57: drossel.v1.LimitsStore.GetLimits:input_type -> drossel.v1.GetLimitsRequest
-	19, // 58: drossel.v1.LimitsList.ListLimits:input_type -> drossel.v1.ListLimitsRequest
-	22, // 59: drossel.v1.Reservations.Reserve:input_type -> drossel.v1.ReserveRequest
-	24, // 60: drossel.v1.Reservations.Begin:input_type -> drossel.v1.BeginRequest
-	25, // 61: drossel.v1.Reservations.Extend:input_type -> drossel.v1.ExtendRequest
-	26, // 62: drossel.v1.Reservations.Settle:input_type -> drossel.v1.SettleRequest
-	29, // 63: drossel.v1.Reservations.Cancel:input_type -> drossel.v1.CancelRequest
-	4,  // 64: drossel.v1.RateLimiter.Check:output_type -> drossel.v1.Decision
-	8,  // 65: drossel.v1.RateLimiter.CheckBatch:output_type -> drossel.v1.CheckBatchResponse
-	14, // 66: drossel.v1.LimitsStore.SetLimits:output_type -> drossel.v1.SetLimitsResponse
-	18, // 67: drossel.v1.LimitsStore.GetLimits:output_type -> drossel.v1.GetLimitsResponse
-	20, // 68: drossel.v1.LimitsList.ListLimits:output_type -> drossel.v1.ListLimitsResponse
-	23, // 69: drossel.v1.Reservations.Reserve:output_type -> drossel.v1.Reservation
-	23, // 70: drossel.v1.Reservations.Begin:output_type -> drossel.v1.Reservation
-	23, // 71: drossel.v1.Reservations.Extend:output_type -> drossel.v1.Reservation
-	28, // 72: drossel.v1.Reservations.Settle:output_type -> drossel.v1.Settlement
-	30, // 73: drossel.v1.Reservations.Cancel:output_type -> drossel.v1.CancelResponse
-	64, // [64:74] is the sub-list for method output_type
-	54, // [54:64] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	5,  // 14: drossel.v1.Decision.limits:type_name -> drossel.v1.LimitList
+	6,  // 15: drossel.v1.LimitList.items:type_name -> drossel.v1.LimitUsage
+	53, // 16: drossel.v1.LimitUsage.renews:type_name -> google.protobuf.Timestamp
+	2,  // 17: drossel.v1.CheckBatchRequest.checks:type_name -> drossel.v1.CheckRequest
+	33, // 18: drossel.v1.CheckBatchRequest.leases:type_name -> drossel.v1.LeaseRequest
+	52, // 19: drossel.v1.Deferred.longest_wait:type_name -> google.protobuf.Duration
+	11, // 20: drossel.v1.CheckBatchResponse.results:type_name -> drossel.v1.Result
+	34, // 21: drossel.v1.CheckBatchResponse.grants:type_name -> drossel.v1.LeaseGrant
+	4,  // 22: drossel.v1.Result.decision:type_name -> drossel.v1.Decision
+	12, // 23: drossel.v1.Result.error:type_name -> drossel.v1.Error
+	9,  // 24: drossel.v1.Result.deferred:type_name -> drossel.v1.Deferred
+	13, // 25: drossel.v1.KeyLimits.key:type_name -> drossel.v1.LimitsKey
+	14, // 26: drossel.v1.SetLimitsRequest.keys:type_name -> drossel.v1.KeyLimits
+	17, // 27: drossel.v1.SetLimitsResponse.results:type_name -> drossel.v1.KeyResult
+	18, // 28: drossel.v1.KeyResult.stored:type_name -> drossel.v1.Stored
+	12, // 29: drossel.v1.KeyResult.error:type_name -> drossel.v1.Error
+	13, // 30: drossel.v1.GetLimitsRequest.key:type_name -> drossel.v1.LimitsKey
+	23, // 31: drossel.v1.ListLimitsResponse.keys:type_name -> drossel.v1.ListedKey
+	2,  // 32: drossel.v1.ReserveRequest.request:type_name -> drossel.v1.CheckRequest
+	52, // 33: drossel.v1.ReserveRequest.life:type_name -> google.protobuf.Duration
+	37, // 34: drossel.v1.ReserveRequest.known:type_name -> drossel.v1.ReserveRequest.KnownEntry
+	38, // 35: drossel.v1.ReserveRequest.maximum:type_name -> drossel.v1.ReserveRequest.MaximumEntry
+	29, // 36: drossel.v1.ReserveRequest.requested:type_name -> drossel.v1.Served
+	4,  // 37: drossel.v1.Reservation.decision:type_name -> drossel.v1.Decision
+	39, // 38: drossel.v1.Reservation.costs:type_name -> drossel.v1.Reservation.CostsEntry
+	52, // 39: drossel.v1.Reservation.life:type_name -> google.protobuf.Duration
+	9,  // 40: drossel.v1.Reservation.deferred:type_name -> drossel.v1.Deferred
+	4,  // 41: drossel.v1.Reservation.limits:type_name -> drossel.v1.Decision
+	40, // 42: drossel.v1.ExtendRequest.costs:type_name -> drossel.v1.ExtendRequest.CostsEntry
+	41, // 43: drossel.v1.SettleRequest.used:type_name -> drossel.v1.SettleRequest.UsedEntry
+	29, // 44: drossel.v1.SettleRequest.served:type_name -> drossel.v1.Served
+	42, // 45: drossel.v1.Served.media:type_name -> drossel.v1.Served.MediaEntry
+	43, // 46: drossel.v1.Served.tools:type_name -> drossel.v1.Served.ToolsEntry
+	44, // 47: drossel.v1.Settlement.used:type_name -> drossel.v1.Settlement.UsedEntry
+	2,  // 48: drossel.v1.LeaseRequest.check:type_name -> drossel.v1.CheckRequest
+	46, // 49: drossel.v1.LeaseRequest.purse:type_name -> drossel.v1.LeaseRequest.Purse
+	47, // 50: drossel.v1.LeaseRequest.decided:type_name -> drossel.v1.LeaseRequest.Decided
+	45, // 51: drossel.v1.LeaseRequest.turn:type_name -> drossel.v1.LeaseRequest.Turn
+	49, // 52: drossel.v1.LeaseGrant.terms:type_name -> drossel.v1.LeaseGrant.Terms
+	51, // 53: drossel.v1.LeaseGrant.answer:type_name -> drossel.v1.LeaseGrant.Answer
+	48, // 54: drossel.v1.LeaseGrant.turn:type_name -> drossel.v1.LeaseGrant.NextTurn
+	50, // 55: drossel.v1.LeaseGrant.Terms.limits:type_name -> drossel.v1.LeaseGrant.Limit
+	4,  // 56: drossel.v1.LeaseGrant.Limit.decision:type_name -> drossel.v1.Decision
+	2,  // 57: drossel.v1.RateLimiter.Check:input_type -> drossel.v1.CheckRequest
+	8,  // 58: drossel.v1.RateLimiter.CheckBatch:input_type -> drossel.v1.CheckBatchRequest
+	15, // 59: drossel.v1.LimitsStore.SetLimits:input_type -> drossel.v1.SetLimitsRequest
+	19, // 60: drossel.v1.LimitsStore.GetLimits:input_type -> drossel.v1.GetLimitsRequest
+	21, // 61: drossel.v1.LimitsList.ListLimits:input_type -> drossel.v1.ListLimitsRequest
+	24, // 62: drossel.v1.Reservations.Reserve:input_type -> drossel.v1.ReserveRequest
+	26, // 63: drossel.v1.Reservations.Begin:input_type -> drossel.v1.BeginRequest
+	27, // 64: drossel.v1.Reservations.Extend:input_type -> drossel.v1.ExtendRequest
+	28, // 65: drossel.v1.Reservations.Settle:input_type -> drossel.v1.SettleRequest
+	31, // 66: drossel.v1.Reservations.Cancel:input_type -> drossel.v1.CancelRequest
+	4,  // 67: drossel.v1.RateLimiter.Check:output_type -> drossel.v1.Decision
+	10, // 68: drossel.v1.RateLimiter.CheckBatch:output_type -> drossel.v1.CheckBatchResponse
+	16, // 69: drossel.v1.LimitsStore.SetLimits:output_type -> drossel.v1.SetLimitsResponse
+	20, // 70: drossel.v1.LimitsStore.GetLimits:output_type -> drossel.v1.GetLimitsResponse
+	22, // 71: drossel.v1.LimitsList.ListLimits:output_type -> drossel.v1.ListLimitsResponse
+	25, // 72: drossel.v1.Reservations.Reserve:output_type -> drossel.v1.Reservation
+	25, // 73: drossel.v1.Reservations.Begin:output_type -> drossel.v1.Reservation
+	25, // 74: drossel.v1.Reservations.Extend:output_type -> drossel.v1.Reservation
+	30, // 75: drossel.v1.Reservations.Settle:output_type -> drossel.v1.Settlement
+	32, // 76: drossel.v1.Reservations.Cancel:output_type -> drossel.v1.CancelResponse
+	67, // [67:77] is the sub-list for method output_type
+	57, // [57:67] is the sub-list for method input_type
+	57, // [57:57] is the sub-list for extension type_name
+	57, // [57:57] is the sub-list for extension extendee
+	0,  // [0:57] is the sub-list for field type_name
 }
 
 func init() { file_drosselv1_drossel_proto_init() }
@@ -3837,12 +4050,12 @@ func file_drosselv1_drossel_proto_init() {
 	file_drosselv1_drossel_proto_msgTypes[0].OneofWrappers = []any{}
 	file_drosselv1_drossel_proto_msgTypes[1].OneofWrappers = []any{}
 	file_drosselv1_drossel_proto_msgTypes[2].OneofWrappers = []any{}
-	file_drosselv1_drossel_proto_msgTypes[7].OneofWrappers = []any{
+	file_drosselv1_drossel_proto_msgTypes[9].OneofWrappers = []any{
 		(*Result_Decision)(nil),
 		(*Result_Error)(nil),
 		(*Result_Deferred)(nil),
 	}
-	file_drosselv1_drossel_proto_msgTypes[13].OneofWrappers = []any{
+	file_drosselv1_drossel_proto_msgTypes[15].OneofWrappers = []any{
 		(*KeyResult_Stored)(nil),
 		(*KeyResult_Error)(nil),
 	}
@@ -3852,7 +4065,7 @@ func file_drosselv1_drossel_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_drosselv1_drossel_proto_rawDesc), len(file_drosselv1_drossel_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   48,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   4,
 		},

@@ -36,7 +36,7 @@ for policies with one key attribute; otherwise use --attr.
 Exit codes: 0 allowed, 1 denied, 2 no decision, because no node answered or the request
 is invalid, such as for an unknown policy.`,
 		Example: `  drossel check api ann                                  # consume one token
-  drossel check api ann --cost 0                         # peek without consuming
+  drossel check api ann --cost 0                         # list all limits, and consume nothing
   drossel check api ann --wait                           # queue, if the policy has max_wait
   drossel check --attr user=ann --attr route=/v1/chat    # use all matching policies
   drossel check jobs nightly --limit 10/min --burst 5    # use an inline limit
@@ -63,6 +63,11 @@ is invalid, such as for an unknown policy.`,
 			}
 			if err := d.print(cmd.OutOrStdout(), output.WantsJSON(cmd)); err != nil {
 				return err
+			}
+			if len(d.Limits) > 0 && !output.WantsJSON(cmd) {
+				if err := printLimits(cmd.OutOrStdout(), d.Limits); err != nil {
+					return err
+				}
 			}
 			if d.Allowed && !output.WantsJSON(cmd) && cost != 0 && tookNone(d.Unit, req.Costs) {
 				how := d.Unit
@@ -185,6 +190,21 @@ func (d *decision) print(out io.Writer, asJSON bool) error {
 	_, err := fmt.Fprintf(out, "%s: %d of %d left by limit %s%s, full in %s, decided by %s at %s%s\n",
 		verdict, d.Remaining, d.Limit, d.LimitName, when, output.FormatWait(time.Duration(d.ResetAfter)), by, d.Node, why)
 	return err
+}
+
+// printLimits prints the limits that a look has listed.
+func printLimits(out io.Writer, limits []policy.LimitUsage) error {
+	t := output.NewTable(out)
+	fmt.Fprintln(t, "POLICY\tLIMIT\tUNIT\tINCLUDED\tUSED\tRESERVED\tREMAINING\tRENEWS")
+	for _, l := range limits {
+		renews := "-"
+		if !l.Renews.IsZero() {
+			renews = l.Renews.Local().Format("2006-01-02 15:04:05 MST")
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n",
+			output.Printable(l.Policy), l.Name, l.Unit, l.Limit, l.Used, l.Reserved, l.Remaining, renews)
+	}
+	return t.Flush()
 }
 
 // describe completes req from the key, the attributes, the costs and the inline limit on the command line.

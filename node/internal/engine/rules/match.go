@@ -111,8 +111,7 @@ func (s *Set) Lists(
 		}
 		if reserves && r.InFlight && plans.InFlight == nil &&
 			plans.Enforced != nil && plans.Enforced.Policy.Applies(&policyReq) {
-			variant, _ := plans.Enforced.Policy.Variant()
-			plans.InFlight = r.emptyInFlightPlan(variant)
+			plans.InFlight = r.SlotPlan(plans)
 		}
 		var located, lacksKey bool
 		for i, pl := range plans.all() {

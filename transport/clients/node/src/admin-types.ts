@@ -91,10 +91,14 @@ export interface Usage {
 }
 
 export interface LimitUsage {
+  /** The limit's policy, or the name of a rate in code. Only in a decision. */
+  policy?: string;
   name: string;
   unit: string;
   limit: number;
   used: number;
+  /** The part of `used` that open reservations hold. Only in a decision. */
+  reserved?: number;
   remaining: number;
   overage: number;
   maxOverage: number;

@@ -1,3 +1,5 @@
+import { fromApi } from "./admin-encoding.js";
+import type { LimitUsage } from "./admin-types.js";
 import { DrosselError } from "./errors.js";
 import type { Amounts } from "./request.js";
 
@@ -26,6 +28,11 @@ export interface Decision {
   readonly denial: string | undefined;
   /** The owner of the API key that a node has verified. */
   readonly identity?: Identity | undefined;
+  /**
+   * Every limit of the key, after a check that consumes nothing and has no option `http`. It is empty if nothing
+   * limits the key, and absent if no node has decided.
+   */
+  readonly limits?: readonly LimitUsage[];
   /** Why a queue, backend or breaker denied the request, or `client_overloaded` if this client did. */
   readonly refusal: string | undefined;
   readonly overage: boolean;
@@ -81,6 +88,7 @@ export interface Answer {
   unit?: string;
   denial?: string;
   identity?: Identity;
+  limits?: object[] | undefined;
   refusal?: string;
   overage?: boolean;
   shadow_denied?: boolean;
@@ -100,7 +108,7 @@ export function toDecision(answer: Answer): Decision {
   if (typeof answer.allowed !== "boolean") {
     throw new DrosselError("bad_response", "the response is not a decision: are the urls those of Drossel's HTTP API?");
   }
-  return {
+  const decision: Decision = {
     allowed: answer.allowed,
     degraded: answer.degraded ?? false,
     limit: answer.limit ?? 0,
@@ -123,6 +131,7 @@ export function toDecision(answer: Answer): Decision {
     node: answer.node ?? "",
     http: answer.http,
   };
+  return answer.limits ? { ...decision, limits: fromApi(answer.limits) as LimitUsage[] } : decision;
 }
 
 /** Reports whether a node has applied a fallback, and not the key's counts or a pause. */

@@ -80,9 +80,12 @@ export class LocalLimiter implements Sender {
       usages.forEach(({ counter }) => counter.refund(cost, now - nanoseconds(body.ago)));
     } else {
       const fitsOthers = usages.length === 1 || usages.every((usage) => fits(usage, now, cost));
-      const checkOnly = !fitsOthers || body.check_only || body.cost === 0;
-      const verdicts = usages.map((usage) => decide(usage, now, cost, checkOnly));
+      const isLook = body.check_only || body.cost === 0;
+      const verdicts = usages.map((usage) => decide(usage, now, cost, isLook || !fitsOthers));
       answer = toAnswer(body.policy ?? "", verdicts, responder, address);
+      if (isLook && !responder) {
+        answer.limits = usages.map((usage) => describe(body.policy ?? "", usage));
+      }
     }
     for (const usage of usages) {
       const size = KEY_SIZE + 2 * usage.id.length + RECORD_SIZE * usage.counter.length;
@@ -176,6 +179,25 @@ function decide({ window, counter, pausedUntil }: Usage, now: bigint, cost: bigi
     refills: limit.algorithm !== "sliding" && window.refillTime > 0,
     wait,
     refusal: paused > 0 ? "paused" : undefined,
+  };
+}
+
+/** Returns an item of a look's `limits`. */
+function describe(policy: string, { window: { name, capacity }, counter }: Usage): object {
+  const used = Number(counter.used());
+  const resetAfter = atLeast(0, counter.resetAfter());
+  const renews = new Date(Math.round(Date.now() / 1e3 + resetAfter / 1e9) * 1e3);
+  return {
+    policy,
+    name,
+    unit: "requests",
+    limit: capacity,
+    max_overage: 0,
+    used,
+    overage: 0,
+    reserved: 0,
+    remaining: Math.max(capacity - used, 0),
+    ...(resetAfter > 0 && { renews: renews.toISOString().replace(".000", "") }),
   };
 }
 

@@ -53,7 +53,9 @@ export class StandingDenials {
     if (!decision.allowed) {
       const until = now + Math.min(decision.retryAfterMs ?? Infinity, MAX_AGE_MS);
       const names = namesOf(body).concat(Object.values(decision.identity ?? {}));
-      entries.push({ route, costs, names, decision: { ...decision, http: undefined }, at: now, until });
+      const kept = { ...decision, http: undefined };
+      delete kept.limits; // they would be stale
+      entries.push({ route, costs, names, decision: kept, at: now, until });
     }
     this.#store(call.subject, entries.slice(-MAX_PER_SUBJECT), now);
   }

@@ -31,8 +31,8 @@ function limitOptionsOf({ key_header, attribute_headers, in_flight, count, ...sa
   };
 }
 
-function resultOf({ allowed, degraded, remaining, retryAfterMs, never, limitName }) {
-  return { allowed, degraded, remaining, retry_after: retryAfterMs / 1000, never, limit_name: limitName };
+function resultOf({ allowed, degraded, remaining, retryAfterMs, never, limitName, limits }) {
+  return { allowed, degraded, remaining, retry_after: retryAfterMs / 1000, never, limit_name: limitName, limits };
 }
 
 async function decide({ op, policy, args, times = 1 }) {

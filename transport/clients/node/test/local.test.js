@@ -137,6 +137,20 @@ test("failLocal counts failed logins in an outage, and refunds nothing at a node
   assert.equal((await drossel.check("api", { key: "ann" })).allowed, false);
 });
 
+test("a look lists no limits in an outage", async (t) => {
+  const limits = [{ name: "day", unit: "requests", limit: 1, max_overage: 0, used: 1, remaining: 0 }];
+  const denial = { allowed: false, decided_by: "owner", window: "86400s", retry_after: "600s", limits };
+  let isUp = true;
+  const node = await mockNode(t, (call, response) => (isUp ? denial : failure(response, 503, { code: "unavailable" })));
+  const drossel = new Drossel({ urls: node.url, timeoutMs: 30_000, failLocal: true, onError() {} });
+  assert.equal((await drossel.check("api", { key: "ann", checkOnly: true })).limits[0].maxOverage, 0);
+  isUp = false;
+  const repeated = await drossel.check("api", { key: "ann", cost: 0 });
+  assert.deepEqual([repeated.allowed, repeated.limits], [false, undefined]);
+  const local = await drossel.check("api", { key: "ann", limit: { rate: "2/d" }, cost: 0 });
+  assert.deepEqual([local.remaining, local.limits], [2, undefined]);
+});
+
 test("failLocal refuses a request without its key", async (t) => {
   const node = await mockNode(t, (call, response) => failure(response, 503, { code: "unavailable" }));
   const drossel = new Drossel({ urls: node.url, timeoutMs: 30_000, failLocal: true, onError() {} });

@@ -22,7 +22,16 @@ async def resolve(value):
 
 def result_of(decision):
     names = ["allowed", "degraded", "remaining", "retry_after", "never", "limit_name"]
-    return {name: getattr(decision, name) for name in names}
+    result = {name: getattr(decision, name) for name in names}
+    if decision.limits is not None:
+        result["limits"] = [limit_of(each) for each in decision.limits]
+    return result
+
+
+def limit_of(usage):
+    amounts = {name: float(getattr(usage, name)) for name in ["limit", "used", "reserved", "remaining"]}
+    renews = usage.renews and usage.renews.strftime("%Y-%m-%dT%H:%M:%SZ")
+    return {"policy": usage.policy, "name": usage.name, "unit": usage.unit, "renews": renews, **amounts}
 
 
 def options_of(args):

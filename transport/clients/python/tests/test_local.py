@@ -4,6 +4,7 @@ import base64
 import json
 import random
 from concurrent.futures import ThreadPoolExecutor
+from decimal import Decimal
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -178,6 +179,19 @@ def test_fail_local_counts_failed_logins(node):
         drossel.reset("login", key="127.0.0.1", inline=True)
     assert get(200) == 200
     assert not drossel.check("api", key="ann")
+
+
+def test_a_look_lists_no_limits_in_an_outage(node):
+    limits = [{"name": "day", "unit": "price", "limit": 0.1, "used": 0.1, "remaining": 0}]
+    denial = {"allowed": False, "decided_by": "owner", "window": "86400s", "retry_after": "600s", "limits": limits}
+    node.answers["/v1/check"] = denial
+    drossel = Drossel(node.url, timeout=PATIENCE, fail_local=True)
+    assert drossel.check("api", key="ann", check_only=True).limits[0].used == Decimal("0.1")
+    node.answers["/v1/check"] = error(503, "unavailable")
+    repeated = drossel.check("api", key="ann", cost=0)
+    assert (repeated.allowed, repeated.limits) == (False, None)
+    local = drossel.check("api", key="ann", limit={"rate": "2/d"}, cost=0)
+    assert (local.remaining, local.limits) == (2, None)
 
 
 def test_fail_local_refuses_a_request_without_its_key(refusing_url):

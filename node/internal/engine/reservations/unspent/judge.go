@@ -21,15 +21,18 @@ const (
 	budgetWindow = 24 * time.Hour
 )
 
-var readCall = cluster.Call[query, []usage]{Method: cluster.ReadSpent}
+var readCall = cluster.Call[query, []Usage]{Method: cluster.ReadSpent}
 
 type query struct {
 	ID     bucket.ID
 	Limits []bucket.Limit
 }
 
-// usage is that of one limit. Used includes the others.
-type usage struct{ Used, Reserved, Leased int64 }
+// Usage is that of one limit.
+type Usage struct {
+	Used, Reserved, Leased int64         // Used includes the others
+	ResetAfter             time.Duration `json:",omitempty"` // 0 from an owner of release 0.9
+}
 
 // A Judge revises denials. It is safe for concurrent use.
 type Judge struct {
@@ -168,18 +171,23 @@ func (j *Judge) IsOverage(ctx context.Context, k *rules.Key, expected []int64) b
 	return false
 }
 
-func (j *Judge) usageOf(ctx context.Context, k *rules.Key) ([]usage, error) {
+func (j *Judge) usageOf(ctx context.Context, k *rules.Key) ([]Usage, error) {
+	if k.Plan.IsStrict() && k.Plan.Policy.Strict.Approximate { // it has no reservations
+		return nil, nil
+	}
 	if all, isKnown := j.recent.find(k, j.cl.Elapsed()); isKnown {
 		return all, nil
 	}
-	all, err := j.read(ctx, k)
+	all, err := j.Read(ctx, k)
 	if err == nil {
 		j.recent.add(k, j.cl.Elapsed(), all)
 	}
 	return all, err
 }
 
-func (j *Judge) read(ctx context.Context, k *rules.Key) ([]usage, error) {
+// Read makes one attempt to read the usage of each limit of a key, within the deadline of a check. It recalls
+// no allowances, so it lags as the Remaining of the key's owner does.
+func (j *Judge) Read(ctx context.Context, k *rules.Key) ([]Usage, error) {
 	if k.Plan.IsStrict() {
 		return j.readRedis(ctx, k)
 	}
@@ -197,20 +205,17 @@ func (j *Judge) read(ctx context.Context, k *rules.Key) ([]usage, error) {
 	return all[:min(len(all), len(k.Plan.Limits))], err
 }
 
-func (j *Judge) readRedis(ctx context.Context, k *rules.Key) (all []usage, err error) {
-	if k.Plan.Policy.Strict.Approximate { // it has no reservations
-		return nil, nil
-	}
+func (j *Judge) readRedis(ctx context.Context, k *rules.Key) (all []Usage, err error) {
 	ctx, cancel := context.WithTimeout(ctx, j.cl.RedisTimeout(j.cl.StrictTimeout(ctx, j.cl.Elapsed())))
 	defer cancel()
-	readings, _, err := j.strict.Read(ctx, k.Plan.Redis, k.ID, true)
+	readings, _, err := j.strict.Read(ctx, k.Plan.Redis, k.ID, !k.Plan.Policy.Strict.Approximate)
 	for _, r := range readings {
-		all = append(all, usage{Used: r.Used, Reserved: r.Reserved})
+		all = append(all, Usage{Used: r.Used, Reserved: r.Reserved, ResetAfter: r.ResetAfter})
 	}
 	return all, err
 }
 
-func (j *Judge) serve(_ protocol.Hello, q query) ([]usage, error) {
+func (j *Judge) serve(_ protocol.Hello, q query) ([]Usage, error) {
 	g, _, err := j.limits.InternTransient(q.Limits)
 	if err != nil {
 		return nil, err
@@ -219,7 +224,7 @@ func (j *Judge) serve(_ protocol.Hello, q query) ([]usage, error) {
 	return j.readOwned(q.ID, g)
 }
 
-func (j *Judge) readOwned(id bucket.ID, g *table.Group) (all []usage, err error) {
+func (j *Judge) readOwned(id bucket.ID, g *table.Group) (all []Usage, err error) {
 	part, now := j.cl.PartitionOf(id), j.cl.Now()
 	if !j.cl.MayDecide(part, now) {
 		return nil, table.ErrClosed
@@ -229,7 +234,7 @@ func (j *Judge) readOwned(id bucket.ID, g *table.Group) (all []usage, err error)
 	readings, err := j.owned.Read(part, id, g, now)
 	after := j.owned.Reserved(part, id, g, now)
 	for i, r := range readings {
-		all = append(all, usage{Used: r.Used, Reserved: max(before[i], after[i]), Leased: r.Leased})
+		all = append(all, Usage{Used: r.Used, Reserved: max(before[i], after[i]), Leased: r.Leased, ResetAfter: r.ResetAfter})
 	}
 	return all, err
 }

@@ -22,7 +22,7 @@ type reading struct {
 	plan  *rules.Plan
 	since time.Duration
 	reads int
-	usage []usage
+	usage []Usage
 }
 
 func (r *reading) isCurrent(k *rules.Key, now time.Duration) bool {
@@ -32,14 +32,14 @@ func (r *reading) isCurrent(k *rules.Key, now time.Duration) bool {
 func (c *recentUsage) slot(id bucket.ID) *atomic.Pointer[reading] { return &c[id.Lo%uint64(len(c))] }
 
 // find returns the latest usage of a key that has had its reads for this period.
-func (c *recentUsage) find(k *rules.Key, now time.Duration) (_ []usage, ok bool) {
+func (c *recentUsage) find(k *rules.Key, now time.Duration) (_ []Usage, ok bool) {
 	if r := c.slot(k.ID).Load(); r.isCurrent(k, now) && r.reads >= readsPerPeriod {
 		return r.usage, true
 	}
 	return nil, false
 }
 
-func (c *recentUsage) add(k *rules.Key, now time.Duration, all []usage) {
+func (c *recentUsage) add(k *rules.Key, now time.Duration, all []Usage) {
 	next := &reading{id: k.ID, plan: k.Plan, since: now, reads: 1, usage: all}
 	if last := c.slot(k.ID).Load(); last.isCurrent(k, now) {
 		next.since = last.since

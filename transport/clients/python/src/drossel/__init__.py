@@ -12,6 +12,7 @@ and `drossel.admin` manages customers.
 from ._async import AsyncDrossel, AsyncReservation
 from ._decision import Decision, HttpResponse, Identity
 from ._errors import DrosselError
+from ._records import LimitUsage
 from ._request import Amounts, Attributes, HeaderStyle, HttpRequest, InlineLimit, Key
 from ._sync import Drossel, Reservation
 
@@ -29,5 +30,6 @@ __all__ = [
     "Identity",
     "InlineLimit",
     "Key",
+    "LimitUsage",
     "Reservation",
 ]

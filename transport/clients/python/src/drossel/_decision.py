@@ -1,9 +1,10 @@
 """Decisions, and their conversion from the API's JSON."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from ._errors import DrosselError
+from ._records import LimitUsage, load
 from ._request import Json
 
 
@@ -76,6 +77,11 @@ class Decision:
     """Set if the call had the option `http`."""
     identity: Identity | None = None
     """Set if a node has verified the attribute `api_key`."""
+    limits: Sequence[LimitUsage] | None = None
+    """Every limit of the key, after a check that consumes nothing and has no option `http`.
+
+    It is empty if nothing limits the key, and None if no node has decided.
+    """
 
     def __bool__(self) -> bool:
         return self.allowed
@@ -124,6 +130,8 @@ def to_decision(answer: Json) -> Decision:
         known["http"] = _as_http(http if "headers" in http else {**http, "headers": {}})  # a default would be shared
     if (identity := known["identity"]) is not None:
         known["identity"] = _as_identity(identity)
+    if (limits := known["limits"]) is not None:
+        known["limits"] = tuple(load(LimitUsage, item) for item in limits)
     return decision
 
 

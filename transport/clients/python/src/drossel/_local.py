@@ -2,6 +2,7 @@
 
 import json
 import time
+from datetime import UTC, datetime
 from math import inf
 from typing import NamedTuple
 
@@ -99,6 +100,22 @@ class _Usage:
         )
         return _Verdict(report, wait, "paused" if paused else None)
 
+    def describe(self, policy: str) -> Json:
+        """Returns an item of a look's `limits`."""
+        used = self.counter.used()
+        reset_after = min(self.counter.reset_after(), _MAX_DURATION)
+        renews = (time.time_ns() + reset_after + 10**9 // 2) // 10**9
+        return {
+            "policy": policy,
+            "name": self.window.name,
+            "unit": "requests",
+            "limit": self.window.capacity,
+            "used": used,
+            "reserved": 0,
+            "remaining": max(self.window.capacity - used, 0),
+            "renews": datetime.fromtimestamp(renews, UTC).isoformat() if reset_after else None,
+        }
+
 
 class _Verdict(NamedTuple):
     report: Report
@@ -143,14 +160,19 @@ class LocalLimiter:
             self._reset(path)
             return {}
         responder = Responder(body["http"]) if "http" in body else None
-        verdicts = self._apply(route, path, body)
-        return _to_answer(body["policy"], verdicts, responder, address) if verdicts else {}
+        verdicts, limits = self._apply(route, path, body)
+        answer = _to_answer(body["policy"], verdicts, responder, address) if verdicts else {}
+        if limits:
+            answer["limits"] = limits
+        return answer
 
-    def _apply(self, route: str, path: list[str], body: Json) -> list[_Verdict]:
+    def _apply(self, route: str, path: list[str], body: Json) -> tuple[list[_Verdict], list[Json] | None]:
+        """Returns the verdicts of a check, and the `limits` of a look."""
         windows = limits_of(body)
         cost = cost_of(body)
         usages = []
         verdicts = []
+        limits = None
         with self._lock.get():
             now = self._clock.now()
             for window in windows:
@@ -163,13 +185,15 @@ class LocalLimiter:
                     usage.counter.refund(cost, now - _nanoseconds(body.get("ago", "0ms")))
             else:
                 check_only = body.get("check_only") or body.get("cost") == 0
+                if check_only and "http" not in body:
+                    limits = [usage.describe(body["policy"]) for usage in usages]
                 if len(usages) > 1 and not all(usage.fits(now, cost) for usage in usages):
                     check_only = True  # all windows are charged, or none
                 for usage in usages:
                     verdicts.append(usage.decide(now, cost, check_only))
             for usage in usages:
                 self._store(usage, len("".join(path)), now)
-        return verdicts
+        return verdicts, limits
 
     def _store(self, usage: _Usage, key_length: int, now: int) -> None:
         size = _KEY_SIZE + key_length + _RECORD_SIZE * len(usage.counter.records)

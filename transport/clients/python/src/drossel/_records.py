@@ -1,4 +1,4 @@
-"""The results of administrative calls. The fields are those of the HTTP API, and amounts are exact decimals."""
+"""The results of administrative calls and looks. The fields are those of the HTTP API, and amounts are decimals."""
 
 import datetime
 from collections.abc import Mapping, Sequence
@@ -63,6 +63,10 @@ class LimitUsage:
     renews: datetime.datetime | None = None
     credits: Credits | None = None
     """Set for a prepaid limit."""
+    policy: str | None = None
+    """The limit's policy, or the name of a rate in code. Only in a decision."""
+    reserved: Decimal | None = None
+    """The part of `used` that open reservations hold. Only in a decision."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -166,7 +170,7 @@ def _convert(kind: Any, value: Any) -> Any:
     if kind in (datetime.datetime, datetime.date):
         return kind.fromisoformat(value)
     if kind is Decimal:
-        return Decimal(value)
+        return Decimal(str(value))  # the amounts of a decision are floats, and 0.1 must stay 0.1
     if isinstance(kind, type) and is_dataclass(kind):
         types = _field_types(kind)
         return kind(**{name: _convert(types[name], value[name]) for name in types if value.get(name) is not None})

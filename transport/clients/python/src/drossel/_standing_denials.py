@@ -68,7 +68,7 @@ class StandingDenials:
             if not decision.allowed:
                 until = now + (_MAX_AGE if decision.retry_after is None else min(decision.retry_after, _MAX_AGE))
                 names = _names_of(body) + (astuple(decision.identity) if decision.identity else ())
-                entries.append(_Entry(variant, costs, names, replace(decision, http=None), now, until))
+                entries.append(_Entry(variant, costs, names, replace(decision, http=None, limits=None), now, until))
             self._store(call.subject, entries[-_MAX_PER_SUBJECT:])
 
     def get(self, call: Call, now: float) -> Decision | None:

@@ -1,4 +1,4 @@
-package inspect
+package readings
 
 import "testing"
 
@@ -15,8 +15,8 @@ func TestDecimal(t *testing.T) {
 		{1_500_000_000, true, "1.5"},
 		{100_000_000_000, true, "100"},
 	} {
-		if got := decimal(c.amount, c.money); string(got) != c.want {
-			t.Errorf("decimal(%d, %v) = %s, want %s", c.amount, c.money, got, c.want)
+		if got := Decimal(c.amount, c.money); string(got) != c.want {
+			t.Errorf("Decimal(%d, %v) = %s, want %s", c.amount, c.money, got, c.want)
 		}
 	}
 }
