@@ -249,3 +249,21 @@ func TestRenameKeepsTopUps(t *testing.T) {
 		s.wants("25")
 	})
 }
+
+func TestLookListsTopUps(t *testing.T) {
+	inShop(t, nil, func(t *testing.T, s *shop) {
+		topUp := policy.TopUp{Policy: "prepaid", Key: "acme", Amount: "7", ID: "pay_1"}
+		added, err := s.AddCredits(t.Context(), topUp)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d, err := s.Check(t.Context(), policy.Request{Policy: "prepaid", Key: "acme", CheckOnly: true})
+		if err != nil || d.Limits == nil {
+			t.Fatalf("a look gets %+v and %v", d, err)
+		}
+		hasTopUp := func(l policy.LimitUsage) bool { return l.Credits != nil && l.Credits.Balance == added.Balance }
+		if !slices.ContainsFunc(*d.Limits, hasTopUp) {
+			t.Errorf("a look lists %+v, want the balance %s", *d.Limits, added.Balance)
+		}
+	})
+}

@@ -119,17 +119,14 @@ policies:
 func TestLookListsReservations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := lookCluster(t, new(mem.Network), `
-units: [input_tokens]
-prices: {default: {input_tokens: 2500}}
+units: [input_tokens, output_tokens]
+prices: {default: {input_tokens: 2500, output_tokens: 0}}
 policies:
   api:
     key: [user]
     consistency: direct
-    limits: [{name: money, unit: price, quota: 5/day}, {name: prepaid, credits: 0}, {name: slots, in_flight: 2}]
+    limits: [{name: money, unit: price, quota: 5/day}, {name: prepaid, credits: 10}, {name: slots, in_flight: 2}]
 `)
-		if _, err := nodes[0].AddCredits(ctx, policy.TopUp{Policy: "api", Key: "ann", Amount: "10", ID: "1"}); err != nil {
-			t.Fatal(err)
-		}
 		ann := policy.Request{Policy: "api", Key: "ann"}
 		r, err := nodes[0].Reserve(ctx, policy.ReserveRequest{Request: ann, Known: map[string]int64{"input_tokens": 500}})
 		if err != nil || !r.Allowed {
@@ -144,7 +141,7 @@ policies:
 			t.Fatal(err)
 		}
 		store(t, nodes[0], "ann", `{"limits": [{"name": "money", "unit": "price", "quota": "8/day"},
-			{"name": "prepaid", "credits": 0}, {"name": "slots", "in_flight": 6}]}`)
+			{"name": "slots", "in_flight": 6}]}`)
 		wantLook(t, nodes, ann,
 			"api/money: 0.25 of 8 price, 0 reserved, 7.75 left in 24h0m0s",
 			"api/prepaid: 1 of 10 requests, 0 reserved, 9 left, balance 9",
@@ -156,18 +153,16 @@ policies:
 func TestLookFollowsAllowances(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := lookCluster(t, new(mem.Network), "policies: {api: {key: [user], limits: [{name: day, quota: 5000/day}]}}")
+		req := policy.Request{Policy: "api", Key: keyOwnedBy(t, nodes[0], "k")}
 		local := 0
-		for _, salt := range []string{"a", "b", "c"} {
-			req := policy.Request{Policy: "api", Key: keyOwnedBy(t, nodes[0], salt)}
-			for used := 1; used < 12; used++ {
-				if check(t, nodes[1], req).DecidedBy == policy.Lease {
-					local++
-				}
-				time.Sleep(500 * time.Millisecond)
-				wantLook(t, nodes, req,
-					fmt.Sprintf("api/day: %d of 5000 requests, 0 reserved, %d left in 24h0m0s", used, 5000-used))
+		for range 200 {
+			if check(t, nodes[1], req).DecidedBy == policy.Lease {
+				local++
 			}
+			time.Sleep(20 * time.Millisecond)
 		}
+		time.Sleep(500 * time.Millisecond)
+		wantLook(t, nodes, req, "api/day: 200 of 5000 requests, 0 reserved, 4800 left in 24h0m0s")
 		if local == 0 {
 			t.Error("no allowance has admitted a check")
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 const lookPolicies = `
-api: {key: [user], limits: [{name: day, quota: 2/day, overage: 50%}, {name: prepaid, credits: 7}]},
+api: {key: [user], limits: [{name: day, quota: 2/day, overage: 50%}]},
 free: {key: [user], limits: [{rate: 1/s}], tiers: {staff: {unlimited: true}}}`
 
 func TestLookListsLimits(t *testing.T) {
@@ -27,9 +27,7 @@ func TestLookListsLimits(t *testing.T) {
 	}{
 		{policy.Request{Policy: "api", Key: "ann", Cost: 3}, `[` +
 			`{"policy":"api","name":"day","unit":"requests","limit":2,"max_overage":1,"used":3,"overage":1,"remaining":0,` +
-			`"reserved":0,"renews":"2000-01-02T00:00:00Z"},` +
-			`{"policy":"api","name":"prepaid","unit":"requests","limit":7,"max_overage":0,"used":3,"overage":0,"remaining":4,` +
-			`"reserved":0,"credits":{"balance":"4","granted":"7","used":"3"}}]`},
+			`"reserved":0,"renews":"2000-01-02T00:00:00Z"}]`},
 		{policy.Request{Policy: "code", Key: "ann", Limit: &short, Longer: longer}, `[` +
 			`{"policy":"code","name":"inline-10s","unit":"requests","limit":5,"max_overage":0,"used":1,"overage":0,` +
 			`"remaining":4,"reserved":0,"renews":"2000-01-01T00:00:02Z"},` +
