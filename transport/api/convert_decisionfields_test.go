@@ -31,9 +31,10 @@ type filler struct {
 	enums uint64
 }
 
-// leafValues creates values of the types whose parts cannot be set.
+// leafValues creates values of the types whose parts cannot be set, or that have a syntax.
 var leafValues = map[reflect.Type]func(n int) any{
 	reflect.TypeFor[time.Time]():    func(n int) any { return time.Unix(int64(n), 0).UTC() },
+	reflect.TypeFor[json.Number]():  func(n int) any { return json.Number(fmt.Sprint(n)) },
 	reflect.TypeFor[netip.Prefix](): func(n int) any { return netip.MustParsePrefix(fmt.Sprintf("10.0.%d.0/24", n%256)) },
 }
 
@@ -242,14 +243,16 @@ func TestEncodingsCarryAllFields(t *testing.T) {
 		lost    func(*testing.T) map[string]bool
 		omitted []omission
 	}{
-		{"gRPC", lostInGRPC, []omission{keyDetails}},
+		{"gRPC", lostInGRPC, []omission{keyDetails, {"Limits.RetryAt", "a look does not set it"}}},
 		{"HTTP API", lostInResponse, []omission{keyDetails, headerInputs}},
 		{"HTTP client", lostInHTTPClient, []omission{
 			headerInputs,
 			{"User Waited", "it decodes only charges and refunds of Customers, which verify no API key and never wait"},
+			{"Limits", "they are no looks either"},
 		}},
 		{"between nodes", lostBetweenNodes, []omission{
 			{"User Windows", "only the decision of Extend is relayed, which has neither an API key nor an inline limit"},
+			{"Limits", "the node that receives a look reads them itself"},
 		}},
 	} {
 		t.Run(encoding.name, func(t *testing.T) {

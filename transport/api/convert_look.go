@@ -25,8 +25,8 @@ func limitsToProto(all *[]policy.LimitUsage) *drosselv1.LimitList {
 		if !l.Renews.IsZero() {
 			item.Renews = timestamppb.New(l.Renews)
 		}
-		if l.Credits != nil {
-			item.Balance = l.Credits.Balance
+		if c := l.Credits; c != nil {
+			item.Credits = &drosselv1.Balance{Balance: c.Balance, Granted: c.Granted, Used: c.Used}
 		}
 		out.Items = append(out.Items, item)
 	}
@@ -42,7 +42,7 @@ func limitsFromProto(in *drosselv1.LimitList) (_ *[]policy.LimitUsage, err error
 		return nil, nil
 	}
 	amount := func(text string) json.Number {
-		if !amountSyntax.MatchString(text) {
+		if text != "" && !amountSyntax.MatchString(text) {
 			err = fmt.Errorf("%w: %w: invalid amount %.40q", errUndecided, errMalformed, text)
 		}
 		return json.Number(text)
@@ -57,8 +57,8 @@ func limitsFromProto(in *drosselv1.LimitList) (_ *[]policy.LimitUsage, err error
 		if item.GetRenews() != nil {
 			all[i].Renews = item.GetRenews().AsTime()
 		}
-		if item.GetBalance() != "" {
-			all[i].Credits = &policy.Balance{Balance: item.GetBalance(), Granted: item.GetLimit(), Used: item.GetUsed()}
+		if c := item.GetCredits(); c != nil {
+			all[i].Credits = &policy.Balance{Balance: c.GetBalance(), Granted: c.GetGranted(), Used: c.GetUsed()}
 		}
 	}
 	return &all, err

@@ -767,8 +767,8 @@ type LimitUsage struct {
 	Remaining string `protobuf:"bytes,9,opt,name=remaining,proto3" json:"remaining,omitempty"`
 	// The end of a quota's window, or when a rate will have refilled. Absent if it has, or never will.
 	Renews *timestamppb.Timestamp `protobuf:"bytes,10,opt,name=renews,proto3" json:"renews,omitempty"`
-	// Set for prepaid credits: limit minus used, which is negative if the key is in debt.
-	Balance       string `protobuf:"bytes,11,opt,name=balance,proto3" json:"balance,omitempty"`
+	// Set for a prepaid limit.
+	Credits       *Balance `protobuf:"bytes,11,opt,name=credits,proto3" json:"credits,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -873,9 +873,71 @@ func (x *LimitUsage) GetRenews() *timestamppb.Timestamp {
 	return nil
 }
 
-func (x *LimitUsage) GetBalance() string {
+func (x *LimitUsage) GetCredits() *Balance {
+	if x != nil {
+		return x.Credits
+	}
+	return nil
+}
+
+// Balance is the state of a key's credits, in exact decimals.
+type Balance struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Granted minus used. It is negative if the key is in debt.
+	Balance       string `protobuf:"bytes,1,opt,name=balance,proto3" json:"balance,omitempty"`
+	Granted       string `protobuf:"bytes,2,opt,name=granted,proto3" json:"granted,omitempty"`
+	Used          string `protobuf:"bytes,3,opt,name=used,proto3" json:"used,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Balance) Reset() {
+	*x = Balance{}
+	mi := &file_drosselv1_drossel_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Balance) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Balance) ProtoMessage() {}
+
+func (x *Balance) ProtoReflect() protoreflect.Message {
+	mi := &file_drosselv1_drossel_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Balance.ProtoReflect.Descriptor instead.
+func (*Balance) Descriptor() ([]byte, []int) {
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Balance) GetBalance() string {
 	if x != nil {
 		return x.Balance
+	}
+	return ""
+}
+
+func (x *Balance) GetGranted() string {
+	if x != nil {
+		return x.Granted
+	}
+	return ""
+}
+
+func (x *Balance) GetUsed() string {
+	if x != nil {
+		return x.Used
 	}
 	return ""
 }
@@ -892,7 +954,7 @@ type Identity struct {
 
 func (x *Identity) Reset() {
 	*x = Identity{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[5]
+	mi := &file_drosselv1_drossel_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -904,7 +966,7 @@ func (x *Identity) String() string {
 func (*Identity) ProtoMessage() {}
 
 func (x *Identity) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[5]
+	mi := &file_drosselv1_drossel_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -917,7 +979,7 @@ func (x *Identity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identity.ProtoReflect.Descriptor instead.
 func (*Identity) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{5}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Identity) GetUser() string {
@@ -955,7 +1017,7 @@ type CheckBatchRequest struct {
 
 func (x *CheckBatchRequest) Reset() {
 	*x = CheckBatchRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[6]
+	mi := &file_drosselv1_drossel_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -967,7 +1029,7 @@ func (x *CheckBatchRequest) String() string {
 func (*CheckBatchRequest) ProtoMessage() {}
 
 func (x *CheckBatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[6]
+	mi := &file_drosselv1_drossel_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -980,7 +1042,7 @@ func (x *CheckBatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBatchRequest.ProtoReflect.Descriptor instead.
 func (*CheckBatchRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{6}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CheckBatchRequest) GetChecks() []*CheckRequest {
@@ -1018,7 +1080,7 @@ type Deferred struct {
 
 func (x *Deferred) Reset() {
 	*x = Deferred{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[7]
+	mi := &file_drosselv1_drossel_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1030,7 +1092,7 @@ func (x *Deferred) String() string {
 func (*Deferred) ProtoMessage() {}
 
 func (x *Deferred) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[7]
+	mi := &file_drosselv1_drossel_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1043,7 +1105,7 @@ func (x *Deferred) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Deferred.ProtoReflect.Descriptor instead.
 func (*Deferred) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{7}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Deferred) GetLongestWait() *durationpb.Duration {
@@ -1080,7 +1142,7 @@ type CheckBatchResponse struct {
 
 func (x *CheckBatchResponse) Reset() {
 	*x = CheckBatchResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[8]
+	mi := &file_drosselv1_drossel_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1092,7 +1154,7 @@ func (x *CheckBatchResponse) String() string {
 func (*CheckBatchResponse) ProtoMessage() {}
 
 func (x *CheckBatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[8]
+	mi := &file_drosselv1_drossel_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1105,7 +1167,7 @@ func (x *CheckBatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckBatchResponse.ProtoReflect.Descriptor instead.
 func (*CheckBatchResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{8}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *CheckBatchResponse) GetResults() []*Result {
@@ -1165,7 +1227,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[9]
+	mi := &file_drosselv1_drossel_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1177,7 +1239,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[9]
+	mi := &file_drosselv1_drossel_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1190,7 +1252,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{9}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Result) GetResult() isResult_Result {
@@ -1263,7 +1325,7 @@ type Error struct {
 
 func (x *Error) Reset() {
 	*x = Error{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[10]
+	mi := &file_drosselv1_drossel_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1275,7 +1337,7 @@ func (x *Error) String() string {
 func (*Error) ProtoMessage() {}
 
 func (x *Error) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[10]
+	mi := &file_drosselv1_drossel_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1288,7 +1350,7 @@ func (x *Error) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Error.ProtoReflect.Descriptor instead.
 func (*Error) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{10}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Error) GetCode() int32 {
@@ -1324,7 +1386,7 @@ type LimitsKey struct {
 
 func (x *LimitsKey) Reset() {
 	*x = LimitsKey{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[11]
+	mi := &file_drosselv1_drossel_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1336,7 +1398,7 @@ func (x *LimitsKey) String() string {
 func (*LimitsKey) ProtoMessage() {}
 
 func (x *LimitsKey) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[11]
+	mi := &file_drosselv1_drossel_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1349,7 +1411,7 @@ func (x *LimitsKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LimitsKey.ProtoReflect.Descriptor instead.
 func (*LimitsKey) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{11}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LimitsKey) GetPolicy() string {
@@ -1379,7 +1441,7 @@ type KeyLimits struct {
 
 func (x *KeyLimits) Reset() {
 	*x = KeyLimits{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[12]
+	mi := &file_drosselv1_drossel_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1391,7 +1453,7 @@ func (x *KeyLimits) String() string {
 func (*KeyLimits) ProtoMessage() {}
 
 func (x *KeyLimits) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[12]
+	mi := &file_drosselv1_drossel_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1404,7 +1466,7 @@ func (x *KeyLimits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyLimits.ProtoReflect.Descriptor instead.
 func (*KeyLimits) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{12}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *KeyLimits) GetKey() *LimitsKey {
@@ -1430,7 +1492,7 @@ type SetLimitsRequest struct {
 
 func (x *SetLimitsRequest) Reset() {
 	*x = SetLimitsRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[13]
+	mi := &file_drosselv1_drossel_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1442,7 +1504,7 @@ func (x *SetLimitsRequest) String() string {
 func (*SetLimitsRequest) ProtoMessage() {}
 
 func (x *SetLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[13]
+	mi := &file_drosselv1_drossel_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1455,7 +1517,7 @@ func (x *SetLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimitsRequest.ProtoReflect.Descriptor instead.
 func (*SetLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{13}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SetLimitsRequest) GetKeys() []*KeyLimits {
@@ -1474,7 +1536,7 @@ type SetLimitsResponse struct {
 
 func (x *SetLimitsResponse) Reset() {
 	*x = SetLimitsResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[14]
+	mi := &file_drosselv1_drossel_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1486,7 +1548,7 @@ func (x *SetLimitsResponse) String() string {
 func (*SetLimitsResponse) ProtoMessage() {}
 
 func (x *SetLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[14]
+	mi := &file_drosselv1_drossel_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1499,7 +1561,7 @@ func (x *SetLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLimitsResponse.ProtoReflect.Descriptor instead.
 func (*SetLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{14}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SetLimitsResponse) GetResults() []*KeyResult {
@@ -1523,7 +1585,7 @@ type KeyResult struct {
 
 func (x *KeyResult) Reset() {
 	*x = KeyResult{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[15]
+	mi := &file_drosselv1_drossel_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1535,7 +1597,7 @@ func (x *KeyResult) String() string {
 func (*KeyResult) ProtoMessage() {}
 
 func (x *KeyResult) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[15]
+	mi := &file_drosselv1_drossel_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1548,7 +1610,7 @@ func (x *KeyResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyResult.ProtoReflect.Descriptor instead.
 func (*KeyResult) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{15}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *KeyResult) GetResult() isKeyResult_Result {
@@ -1611,7 +1673,7 @@ type Stored struct {
 
 func (x *Stored) Reset() {
 	*x = Stored{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[16]
+	mi := &file_drosselv1_drossel_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1623,7 +1685,7 @@ func (x *Stored) String() string {
 func (*Stored) ProtoMessage() {}
 
 func (x *Stored) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[16]
+	mi := &file_drosselv1_drossel_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1636,7 +1698,7 @@ func (x *Stored) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stored.ProtoReflect.Descriptor instead.
 func (*Stored) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{16}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Stored) GetNumber() uint64 {
@@ -1683,7 +1745,7 @@ type GetLimitsRequest struct {
 
 func (x *GetLimitsRequest) Reset() {
 	*x = GetLimitsRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[17]
+	mi := &file_drosselv1_drossel_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1695,7 +1757,7 @@ func (x *GetLimitsRequest) String() string {
 func (*GetLimitsRequest) ProtoMessage() {}
 
 func (x *GetLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[17]
+	mi := &file_drosselv1_drossel_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1708,7 +1770,7 @@ func (x *GetLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLimitsRequest.ProtoReflect.Descriptor instead.
 func (*GetLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{17}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *GetLimitsRequest) GetKey() *LimitsKey {
@@ -1729,7 +1791,7 @@ type GetLimitsResponse struct {
 
 func (x *GetLimitsResponse) Reset() {
 	*x = GetLimitsResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[18]
+	mi := &file_drosselv1_drossel_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1741,7 +1803,7 @@ func (x *GetLimitsResponse) String() string {
 func (*GetLimitsResponse) ProtoMessage() {}
 
 func (x *GetLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[18]
+	mi := &file_drosselv1_drossel_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1754,7 +1816,7 @@ func (x *GetLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLimitsResponse.ProtoReflect.Descriptor instead.
 func (*GetLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{18}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GetLimitsResponse) GetLimits() string {
@@ -1795,7 +1857,7 @@ type ListLimitsRequest struct {
 
 func (x *ListLimitsRequest) Reset() {
 	*x = ListLimitsRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[19]
+	mi := &file_drosselv1_drossel_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1807,7 +1869,7 @@ func (x *ListLimitsRequest) String() string {
 func (*ListLimitsRequest) ProtoMessage() {}
 
 func (x *ListLimitsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[19]
+	mi := &file_drosselv1_drossel_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1820,7 +1882,7 @@ func (x *ListLimitsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLimitsRequest.ProtoReflect.Descriptor instead.
 func (*ListLimitsRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{19}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListLimitsRequest) GetPolicy() string {
@@ -1866,7 +1928,7 @@ type ListLimitsResponse struct {
 
 func (x *ListLimitsResponse) Reset() {
 	*x = ListLimitsResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[20]
+	mi := &file_drosselv1_drossel_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1878,7 +1940,7 @@ func (x *ListLimitsResponse) String() string {
 func (*ListLimitsResponse) ProtoMessage() {}
 
 func (x *ListLimitsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[20]
+	mi := &file_drosselv1_drossel_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1891,7 +1953,7 @@ func (x *ListLimitsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLimitsResponse.ProtoReflect.Descriptor instead.
 func (*ListLimitsResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{20}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListLimitsResponse) GetKeys() []*ListedKey {
@@ -1930,7 +1992,7 @@ type ListedKey struct {
 
 func (x *ListedKey) Reset() {
 	*x = ListedKey{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[21]
+	mi := &file_drosselv1_drossel_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1942,7 +2004,7 @@ func (x *ListedKey) String() string {
 func (*ListedKey) ProtoMessage() {}
 
 func (x *ListedKey) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[21]
+	mi := &file_drosselv1_drossel_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1955,7 +2017,7 @@ func (x *ListedKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListedKey.ProtoReflect.Descriptor instead.
 func (*ListedKey) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{21}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListedKey) GetPolicy() string {
@@ -2029,7 +2091,7 @@ type ReserveRequest struct {
 
 func (x *ReserveRequest) Reset() {
 	*x = ReserveRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[22]
+	mi := &file_drosselv1_drossel_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2041,7 +2103,7 @@ func (x *ReserveRequest) String() string {
 func (*ReserveRequest) ProtoMessage() {}
 
 func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[22]
+	mi := &file_drosselv1_drossel_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2054,7 +2116,7 @@ func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveRequest.ProtoReflect.Descriptor instead.
 func (*ReserveRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{22}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReserveRequest) GetRequest() *CheckRequest {
@@ -2153,7 +2215,7 @@ type Reservation struct {
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[23]
+	mi := &file_drosselv1_drossel_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2165,7 +2227,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[23]
+	mi := &file_drosselv1_drossel_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2178,7 +2240,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{23}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Reservation) GetDecision() *Decision {
@@ -2257,7 +2319,7 @@ type BeginRequest struct {
 
 func (x *BeginRequest) Reset() {
 	*x = BeginRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[24]
+	mi := &file_drosselv1_drossel_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2269,7 +2331,7 @@ func (x *BeginRequest) String() string {
 func (*BeginRequest) ProtoMessage() {}
 
 func (x *BeginRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[24]
+	mi := &file_drosselv1_drossel_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2282,7 +2344,7 @@ func (x *BeginRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginRequest.ProtoReflect.Descriptor instead.
 func (*BeginRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{24}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *BeginRequest) GetId() string {
@@ -2310,7 +2372,7 @@ type ExtendRequest struct {
 
 func (x *ExtendRequest) Reset() {
 	*x = ExtendRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[25]
+	mi := &file_drosselv1_drossel_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2322,7 +2384,7 @@ func (x *ExtendRequest) String() string {
 func (*ExtendRequest) ProtoMessage() {}
 
 func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[25]
+	mi := &file_drosselv1_drossel_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2335,7 +2397,7 @@ func (x *ExtendRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExtendRequest.ProtoReflect.Descriptor instead.
 func (*ExtendRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{25}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ExtendRequest) GetId() string {
@@ -2375,7 +2437,7 @@ type SettleRequest struct {
 
 func (x *SettleRequest) Reset() {
 	*x = SettleRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[26]
+	mi := &file_drosselv1_drossel_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2387,7 +2449,7 @@ func (x *SettleRequest) String() string {
 func (*SettleRequest) ProtoMessage() {}
 
 func (x *SettleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[26]
+	mi := &file_drosselv1_drossel_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2400,7 +2462,7 @@ func (x *SettleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettleRequest.ProtoReflect.Descriptor instead.
 func (*SettleRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{26}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SettleRequest) GetId() string {
@@ -2469,7 +2531,7 @@ type Served struct {
 
 func (x *Served) Reset() {
 	*x = Served{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[27]
+	mi := &file_drosselv1_drossel_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2481,7 +2543,7 @@ func (x *Served) String() string {
 func (*Served) ProtoMessage() {}
 
 func (x *Served) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[27]
+	mi := &file_drosselv1_drossel_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2494,7 +2556,7 @@ func (x *Served) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Served.ProtoReflect.Descriptor instead.
 func (*Served) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{27}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Served) GetModel() string {
@@ -2568,7 +2630,7 @@ type Settlement struct {
 
 func (x *Settlement) Reset() {
 	*x = Settlement{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[28]
+	mi := &file_drosselv1_drossel_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2580,7 +2642,7 @@ func (x *Settlement) String() string {
 func (*Settlement) ProtoMessage() {}
 
 func (x *Settlement) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[28]
+	mi := &file_drosselv1_drossel_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2593,7 +2655,7 @@ func (x *Settlement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settlement.ProtoReflect.Descriptor instead.
 func (*Settlement) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{28}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Settlement) GetUsed() map[string]int64 {
@@ -2629,7 +2691,7 @@ type CancelRequest struct {
 
 func (x *CancelRequest) Reset() {
 	*x = CancelRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[29]
+	mi := &file_drosselv1_drossel_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2641,7 +2703,7 @@ func (x *CancelRequest) String() string {
 func (*CancelRequest) ProtoMessage() {}
 
 func (x *CancelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[29]
+	mi := &file_drosselv1_drossel_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2654,7 +2716,7 @@ func (x *CancelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelRequest.ProtoReflect.Descriptor instead.
 func (*CancelRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{29}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CancelRequest) GetId() string {
@@ -2686,7 +2748,7 @@ type CancelResponse struct {
 
 func (x *CancelResponse) Reset() {
 	*x = CancelResponse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[30]
+	mi := &file_drosselv1_drossel_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2698,7 +2760,7 @@ func (x *CancelResponse) String() string {
 func (*CancelResponse) ProtoMessage() {}
 
 func (x *CancelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[30]
+	mi := &file_drosselv1_drossel_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2711,7 +2773,7 @@ func (x *CancelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelResponse.ProtoReflect.Descriptor instead.
 func (*CancelResponse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{30}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{31}
 }
 
 // LeaseRequest is the Go client's request about a check that it decides locally. The rules that a
@@ -2736,7 +2798,7 @@ type LeaseRequest struct {
 
 func (x *LeaseRequest) Reset() {
 	*x = LeaseRequest{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[31]
+	mi := &file_drosselv1_drossel_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2748,7 +2810,7 @@ func (x *LeaseRequest) String() string {
 func (*LeaseRequest) ProtoMessage() {}
 
 func (x *LeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[31]
+	mi := &file_drosselv1_drossel_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2761,7 +2823,7 @@ func (x *LeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRequest.ProtoReflect.Descriptor instead.
 func (*LeaseRequest) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{31}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LeaseRequest) GetCheck() *CheckRequest {
@@ -2828,7 +2890,7 @@ type LeaseGrant struct {
 
 func (x *LeaseGrant) Reset() {
 	*x = LeaseGrant{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[32]
+	mi := &file_drosselv1_drossel_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2840,7 +2902,7 @@ func (x *LeaseGrant) String() string {
 func (*LeaseGrant) ProtoMessage() {}
 
 func (x *LeaseGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[32]
+	mi := &file_drosselv1_drossel_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2853,7 +2915,7 @@ func (x *LeaseGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseGrant.ProtoReflect.Descriptor instead.
 func (*LeaseGrant) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{32}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LeaseGrant) GetConfirmed() bool {
@@ -2912,7 +2974,7 @@ type LeaseRequest_Turn struct {
 
 func (x *LeaseRequest_Turn) Reset() {
 	*x = LeaseRequest_Turn{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[43]
+	mi := &file_drosselv1_drossel_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2924,7 +2986,7 @@ func (x *LeaseRequest_Turn) String() string {
 func (*LeaseRequest_Turn) ProtoMessage() {}
 
 func (x *LeaseRequest_Turn) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[43]
+	mi := &file_drosselv1_drossel_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2937,7 +2999,7 @@ func (x *LeaseRequest_Turn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRequest_Turn.ProtoReflect.Descriptor instead.
 func (*LeaseRequest_Turn) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{31, 0}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{32, 0}
 }
 
 func (x *LeaseRequest_Turn) GetCheck() uint32 {
@@ -2988,7 +3050,7 @@ type LeaseRequest_Purse struct {
 
 func (x *LeaseRequest_Purse) Reset() {
 	*x = LeaseRequest_Purse{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[44]
+	mi := &file_drosselv1_drossel_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3000,7 +3062,7 @@ func (x *LeaseRequest_Purse) String() string {
 func (*LeaseRequest_Purse) ProtoMessage() {}
 
 func (x *LeaseRequest_Purse) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[44]
+	mi := &file_drosselv1_drossel_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3013,7 +3075,7 @@ func (x *LeaseRequest_Purse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRequest_Purse.ProtoReflect.Descriptor instead.
 func (*LeaseRequest_Purse) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{31, 1}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{32, 1}
 }
 
 func (x *LeaseRequest_Purse) GetNumber() uint64 {
@@ -3091,7 +3153,7 @@ type LeaseRequest_Decided struct {
 
 func (x *LeaseRequest_Decided) Reset() {
 	*x = LeaseRequest_Decided{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[45]
+	mi := &file_drosselv1_drossel_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3103,7 +3165,7 @@ func (x *LeaseRequest_Decided) String() string {
 func (*LeaseRequest_Decided) ProtoMessage() {}
 
 func (x *LeaseRequest_Decided) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[45]
+	mi := &file_drosselv1_drossel_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3116,7 +3178,7 @@ func (x *LeaseRequest_Decided) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRequest_Decided.ProtoReflect.Descriptor instead.
 func (*LeaseRequest_Decided) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{31, 2}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{32, 2}
 }
 
 func (x *LeaseRequest_Decided) GetAllowed() uint32 {
@@ -3188,7 +3250,7 @@ type LeaseGrant_NextTurn struct {
 
 func (x *LeaseGrant_NextTurn) Reset() {
 	*x = LeaseGrant_NextTurn{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[46]
+	mi := &file_drosselv1_drossel_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3200,7 +3262,7 @@ func (x *LeaseGrant_NextTurn) String() string {
 func (*LeaseGrant_NextTurn) ProtoMessage() {}
 
 func (x *LeaseGrant_NextTurn) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[46]
+	mi := &file_drosselv1_drossel_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3213,7 +3275,7 @@ func (x *LeaseGrant_NextTurn) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseGrant_NextTurn.ProtoReflect.Descriptor instead.
 func (*LeaseGrant_NextTurn) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{32, 0}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{33, 0}
 }
 
 func (x *LeaseGrant_NextTurn) GetDenyFor() int64 {
@@ -3251,7 +3313,7 @@ type LeaseGrant_Terms struct {
 
 func (x *LeaseGrant_Terms) Reset() {
 	*x = LeaseGrant_Terms{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[47]
+	mi := &file_drosselv1_drossel_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3263,7 +3325,7 @@ func (x *LeaseGrant_Terms) String() string {
 func (*LeaseGrant_Terms) ProtoMessage() {}
 
 func (x *LeaseGrant_Terms) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[47]
+	mi := &file_drosselv1_drossel_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3276,7 +3338,7 @@ func (x *LeaseGrant_Terms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseGrant_Terms.ProtoReflect.Descriptor instead.
 func (*LeaseGrant_Terms) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{32, 1}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{33, 1}
 }
 
 func (x *LeaseGrant_Terms) GetId() uint64 {
@@ -3322,7 +3384,7 @@ type LeaseGrant_Limit struct {
 
 func (x *LeaseGrant_Limit) Reset() {
 	*x = LeaseGrant_Limit{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[48]
+	mi := &file_drosselv1_drossel_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3334,7 +3396,7 @@ func (x *LeaseGrant_Limit) String() string {
 func (*LeaseGrant_Limit) ProtoMessage() {}
 
 func (x *LeaseGrant_Limit) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[48]
+	mi := &file_drosselv1_drossel_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3347,7 +3409,7 @@ func (x *LeaseGrant_Limit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseGrant_Limit.ProtoReflect.Descriptor instead.
 func (*LeaseGrant_Limit) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{32, 2}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{33, 2}
 }
 
 func (x *LeaseGrant_Limit) GetWindow() bool {
@@ -3411,7 +3473,7 @@ type LeaseGrant_Answer struct {
 
 func (x *LeaseGrant_Answer) Reset() {
 	*x = LeaseGrant_Answer{}
-	mi := &file_drosselv1_drossel_proto_msgTypes[49]
+	mi := &file_drosselv1_drossel_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3423,7 +3485,7 @@ func (x *LeaseGrant_Answer) String() string {
 func (*LeaseGrant_Answer) ProtoMessage() {}
 
 func (x *LeaseGrant_Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_drosselv1_drossel_proto_msgTypes[49]
+	mi := &file_drosselv1_drossel_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3436,7 +3498,7 @@ func (x *LeaseGrant_Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseGrant_Answer.ProtoReflect.Descriptor instead.
 func (*LeaseGrant_Answer) Descriptor() ([]byte, []int) {
-	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{32, 3}
+	return file_drosselv1_drossel_proto_rawDescGZIP(), []int{33, 3}
 }
 
 func (x *LeaseGrant_Answer) GetNumber() uint64 {
@@ -3595,7 +3657,7 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\f_retry_afterB\a\n" +
 	"\x05_wait\"9\n" +
 	"\tLimitList\x12,\n" +
-	"\x05items\x18\x01 \x03(\v2\x16.drossel.v1.LimitUsageR\x05items\"\xb9\x02\n" +
+	"\x05items\x18\x01 \x03(\v2\x16.drossel.v1.LimitUsageR\x05items\"\xce\x02\n" +
 	"\n" +
 	"LimitUsage\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x12\n" +
@@ -3609,8 +3671,12 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\breserved\x18\b \x01(\tR\breserved\x12\x1c\n" +
 	"\tremaining\x18\t \x01(\tR\tremaining\x122\n" +
 	"\x06renews\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampR\x06renews\x12\x18\n" +
-	"\abalance\x18\v \x01(\tR\abalance\"J\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\x06renews\x12-\n" +
+	"\acredits\x18\v \x01(\v2\x13.drossel.v1.BalanceR\acredits\"Q\n" +
+	"\aBalance\x12\x18\n" +
+	"\abalance\x18\x01 \x01(\tR\abalance\x12\x18\n" +
+	"\agranted\x18\x02 \x01(\tR\agranted\x12\x12\n" +
+	"\x04used\x18\x03 \x01(\tR\x04used\"J\n" +
 	"\bIdentity\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -3900,7 +3966,7 @@ func file_drosselv1_drossel_proto_rawDescGZIP() []byte {
 }
 
 var file_drosselv1_drossel_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_drosselv1_drossel_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_drosselv1_drossel_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_drosselv1_drossel_proto_goTypes = []any{
 	(Refusal)(0),                  // 0: drossel.v1.Refusal
 	(DecidedBy)(0),                // 1: drossel.v1.DecidedBy
@@ -3909,137 +3975,139 @@ var file_drosselv1_drossel_proto_goTypes = []any{
 	(*Decision)(nil),              // 4: drossel.v1.Decision
 	(*LimitList)(nil),             // 5: drossel.v1.LimitList
 	(*LimitUsage)(nil),            // 6: drossel.v1.LimitUsage
-	(*Identity)(nil),              // 7: drossel.v1.Identity
-	(*CheckBatchRequest)(nil),     // 8: drossel.v1.CheckBatchRequest
-	(*Deferred)(nil),              // 9: drossel.v1.Deferred
-	(*CheckBatchResponse)(nil),    // 10: drossel.v1.CheckBatchResponse
-	(*Result)(nil),                // 11: drossel.v1.Result
-	(*Error)(nil),                 // 12: drossel.v1.Error
-	(*LimitsKey)(nil),             // 13: drossel.v1.LimitsKey
-	(*KeyLimits)(nil),             // 14: drossel.v1.KeyLimits
-	(*SetLimitsRequest)(nil),      // 15: drossel.v1.SetLimitsRequest
-	(*SetLimitsResponse)(nil),     // 16: drossel.v1.SetLimitsResponse
-	(*KeyResult)(nil),             // 17: drossel.v1.KeyResult
-	(*Stored)(nil),                // 18: drossel.v1.Stored
-	(*GetLimitsRequest)(nil),      // 19: drossel.v1.GetLimitsRequest
-	(*GetLimitsResponse)(nil),     // 20: drossel.v1.GetLimitsResponse
-	(*ListLimitsRequest)(nil),     // 21: drossel.v1.ListLimitsRequest
-	(*ListLimitsResponse)(nil),    // 22: drossel.v1.ListLimitsResponse
-	(*ListedKey)(nil),             // 23: drossel.v1.ListedKey
-	(*ReserveRequest)(nil),        // 24: drossel.v1.ReserveRequest
-	(*Reservation)(nil),           // 25: drossel.v1.Reservation
-	(*BeginRequest)(nil),          // 26: drossel.v1.BeginRequest
-	(*ExtendRequest)(nil),         // 27: drossel.v1.ExtendRequest
-	(*SettleRequest)(nil),         // 28: drossel.v1.SettleRequest
-	(*Served)(nil),                // 29: drossel.v1.Served
-	(*Settlement)(nil),            // 30: drossel.v1.Settlement
-	(*CancelRequest)(nil),         // 31: drossel.v1.CancelRequest
-	(*CancelResponse)(nil),        // 32: drossel.v1.CancelResponse
-	(*LeaseRequest)(nil),          // 33: drossel.v1.LeaseRequest
-	(*LeaseGrant)(nil),            // 34: drossel.v1.LeaseGrant
-	nil,                           // 35: drossel.v1.CheckRequest.AttributesEntry
-	nil,                           // 36: drossel.v1.CheckRequest.CostsEntry
-	nil,                           // 37: drossel.v1.ReserveRequest.KnownEntry
-	nil,                           // 38: drossel.v1.ReserveRequest.MaximumEntry
-	nil,                           // 39: drossel.v1.Reservation.CostsEntry
-	nil,                           // 40: drossel.v1.ExtendRequest.CostsEntry
-	nil,                           // 41: drossel.v1.SettleRequest.UsedEntry
-	nil,                           // 42: drossel.v1.Served.MediaEntry
-	nil,                           // 43: drossel.v1.Served.ToolsEntry
-	nil,                           // 44: drossel.v1.Settlement.UsedEntry
-	(*LeaseRequest_Turn)(nil),     // 45: drossel.v1.LeaseRequest.Turn
-	(*LeaseRequest_Purse)(nil),    // 46: drossel.v1.LeaseRequest.Purse
-	(*LeaseRequest_Decided)(nil),  // 47: drossel.v1.LeaseRequest.Decided
-	(*LeaseGrant_NextTurn)(nil),   // 48: drossel.v1.LeaseGrant.NextTurn
-	(*LeaseGrant_Terms)(nil),      // 49: drossel.v1.LeaseGrant.Terms
-	(*LeaseGrant_Limit)(nil),      // 50: drossel.v1.LeaseGrant.Limit
-	(*LeaseGrant_Answer)(nil),     // 51: drossel.v1.LeaseGrant.Answer
-	(*durationpb.Duration)(nil),   // 52: google.protobuf.Duration
-	(*timestamppb.Timestamp)(nil), // 53: google.protobuf.Timestamp
+	(*Balance)(nil),               // 7: drossel.v1.Balance
+	(*Identity)(nil),              // 8: drossel.v1.Identity
+	(*CheckBatchRequest)(nil),     // 9: drossel.v1.CheckBatchRequest
+	(*Deferred)(nil),              // 10: drossel.v1.Deferred
+	(*CheckBatchResponse)(nil),    // 11: drossel.v1.CheckBatchResponse
+	(*Result)(nil),                // 12: drossel.v1.Result
+	(*Error)(nil),                 // 13: drossel.v1.Error
+	(*LimitsKey)(nil),             // 14: drossel.v1.LimitsKey
+	(*KeyLimits)(nil),             // 15: drossel.v1.KeyLimits
+	(*SetLimitsRequest)(nil),      // 16: drossel.v1.SetLimitsRequest
+	(*SetLimitsResponse)(nil),     // 17: drossel.v1.SetLimitsResponse
+	(*KeyResult)(nil),             // 18: drossel.v1.KeyResult
+	(*Stored)(nil),                // 19: drossel.v1.Stored
+	(*GetLimitsRequest)(nil),      // 20: drossel.v1.GetLimitsRequest
+	(*GetLimitsResponse)(nil),     // 21: drossel.v1.GetLimitsResponse
+	(*ListLimitsRequest)(nil),     // 22: drossel.v1.ListLimitsRequest
+	(*ListLimitsResponse)(nil),    // 23: drossel.v1.ListLimitsResponse
+	(*ListedKey)(nil),             // 24: drossel.v1.ListedKey
+	(*ReserveRequest)(nil),        // 25: drossel.v1.ReserveRequest
+	(*Reservation)(nil),           // 26: drossel.v1.Reservation
+	(*BeginRequest)(nil),          // 27: drossel.v1.BeginRequest
+	(*ExtendRequest)(nil),         // 28: drossel.v1.ExtendRequest
+	(*SettleRequest)(nil),         // 29: drossel.v1.SettleRequest
+	(*Served)(nil),                // 30: drossel.v1.Served
+	(*Settlement)(nil),            // 31: drossel.v1.Settlement
+	(*CancelRequest)(nil),         // 32: drossel.v1.CancelRequest
+	(*CancelResponse)(nil),        // 33: drossel.v1.CancelResponse
+	(*LeaseRequest)(nil),          // 34: drossel.v1.LeaseRequest
+	(*LeaseGrant)(nil),            // 35: drossel.v1.LeaseGrant
+	nil,                           // 36: drossel.v1.CheckRequest.AttributesEntry
+	nil,                           // 37: drossel.v1.CheckRequest.CostsEntry
+	nil,                           // 38: drossel.v1.ReserveRequest.KnownEntry
+	nil,                           // 39: drossel.v1.ReserveRequest.MaximumEntry
+	nil,                           // 40: drossel.v1.Reservation.CostsEntry
+	nil,                           // 41: drossel.v1.ExtendRequest.CostsEntry
+	nil,                           // 42: drossel.v1.SettleRequest.UsedEntry
+	nil,                           // 43: drossel.v1.Served.MediaEntry
+	nil,                           // 44: drossel.v1.Served.ToolsEntry
+	nil,                           // 45: drossel.v1.Settlement.UsedEntry
+	(*LeaseRequest_Turn)(nil),     // 46: drossel.v1.LeaseRequest.Turn
+	(*LeaseRequest_Purse)(nil),    // 47: drossel.v1.LeaseRequest.Purse
+	(*LeaseRequest_Decided)(nil),  // 48: drossel.v1.LeaseRequest.Decided
+	(*LeaseGrant_NextTurn)(nil),   // 49: drossel.v1.LeaseGrant.NextTurn
+	(*LeaseGrant_Terms)(nil),      // 50: drossel.v1.LeaseGrant.Terms
+	(*LeaseGrant_Limit)(nil),      // 51: drossel.v1.LeaseGrant.Limit
+	(*LeaseGrant_Answer)(nil),     // 52: drossel.v1.LeaseGrant.Answer
+	(*durationpb.Duration)(nil),   // 53: google.protobuf.Duration
+	(*timestamppb.Timestamp)(nil), // 54: google.protobuf.Timestamp
 }
 var file_drosselv1_drossel_proto_depIdxs = []int32{
-	35, // 0: drossel.v1.CheckRequest.attributes:type_name -> drossel.v1.CheckRequest.AttributesEntry
-	36, // 1: drossel.v1.CheckRequest.costs:type_name -> drossel.v1.CheckRequest.CostsEntry
+	36, // 0: drossel.v1.CheckRequest.attributes:type_name -> drossel.v1.CheckRequest.AttributesEntry
+	37, // 1: drossel.v1.CheckRequest.costs:type_name -> drossel.v1.CheckRequest.CostsEntry
 	3,  // 2: drossel.v1.CheckRequest.limit:type_name -> drossel.v1.Limit
-	52, // 3: drossel.v1.CheckRequest.ago:type_name -> google.protobuf.Duration
-	52, // 4: drossel.v1.CheckRequest.max_wait:type_name -> google.protobuf.Duration
-	52, // 5: drossel.v1.Decision.retry_after:type_name -> google.protobuf.Duration
-	52, // 6: drossel.v1.Decision.reset_after:type_name -> google.protobuf.Duration
+	53, // 3: drossel.v1.CheckRequest.ago:type_name -> google.protobuf.Duration
+	53, // 4: drossel.v1.CheckRequest.max_wait:type_name -> google.protobuf.Duration
+	53, // 5: drossel.v1.Decision.retry_after:type_name -> google.protobuf.Duration
+	53, // 6: drossel.v1.Decision.reset_after:type_name -> google.protobuf.Duration
 	1,  // 7: drossel.v1.Decision.decided_by:type_name -> drossel.v1.DecidedBy
-	52, // 8: drossel.v1.Decision.window:type_name -> google.protobuf.Duration
-	52, // 9: drossel.v1.Decision.wait:type_name -> google.protobuf.Duration
+	53, // 8: drossel.v1.Decision.window:type_name -> google.protobuf.Duration
+	53, // 9: drossel.v1.Decision.wait:type_name -> google.protobuf.Duration
 	0,  // 10: drossel.v1.Decision.refusal:type_name -> drossel.v1.Refusal
-	52, // 11: drossel.v1.Decision.waited:type_name -> google.protobuf.Duration
-	7,  // 12: drossel.v1.Decision.identity:type_name -> drossel.v1.Identity
+	53, // 11: drossel.v1.Decision.waited:type_name -> google.protobuf.Duration
+	8,  // 12: drossel.v1.Decision.identity:type_name -> drossel.v1.Identity
 	4,  // 13: drossel.v1.Decision.windows:type_name -> drossel.v1.Decision
 	5,  // 14: drossel.v1.Decision.limits:type_name -> drossel.v1.LimitList
 	6,  // 15: drossel.v1.LimitList.items:type_name -> drossel.v1.LimitUsage
-	53, // 16: drossel.v1.LimitUsage.renews:type_name -> google.protobuf.Timestamp
-	2,  // 17: drossel.v1.CheckBatchRequest.checks:type_name -> drossel.v1.CheckRequest
-	33, // 18: drossel.v1.CheckBatchRequest.leases:type_name -> drossel.v1.LeaseRequest
-	52, // 19: drossel.v1.Deferred.longest_wait:type_name -> google.protobuf.Duration
-	11, // 20: drossel.v1.CheckBatchResponse.results:type_name -> drossel.v1.Result
-	34, // 21: drossel.v1.CheckBatchResponse.grants:type_name -> drossel.v1.LeaseGrant
-	4,  // 22: drossel.v1.Result.decision:type_name -> drossel.v1.Decision
-	12, // 23: drossel.v1.Result.error:type_name -> drossel.v1.Error
-	9,  // 24: drossel.v1.Result.deferred:type_name -> drossel.v1.Deferred
-	13, // 25: drossel.v1.KeyLimits.key:type_name -> drossel.v1.LimitsKey
-	14, // 26: drossel.v1.SetLimitsRequest.keys:type_name -> drossel.v1.KeyLimits
-	17, // 27: drossel.v1.SetLimitsResponse.results:type_name -> drossel.v1.KeyResult
-	18, // 28: drossel.v1.KeyResult.stored:type_name -> drossel.v1.Stored
-	12, // 29: drossel.v1.KeyResult.error:type_name -> drossel.v1.Error
-	13, // 30: drossel.v1.GetLimitsRequest.key:type_name -> drossel.v1.LimitsKey
-	23, // 31: drossel.v1.ListLimitsResponse.keys:type_name -> drossel.v1.ListedKey
-	2,  // 32: drossel.v1.ReserveRequest.request:type_name -> drossel.v1.CheckRequest
-	52, // 33: drossel.v1.ReserveRequest.life:type_name -> google.protobuf.Duration
-	37, // 34: drossel.v1.ReserveRequest.known:type_name -> drossel.v1.ReserveRequest.KnownEntry
-	38, // 35: drossel.v1.ReserveRequest.maximum:type_name -> drossel.v1.ReserveRequest.MaximumEntry
-	29, // 36: drossel.v1.ReserveRequest.requested:type_name -> drossel.v1.Served
-	4,  // 37: drossel.v1.Reservation.decision:type_name -> drossel.v1.Decision
-	39, // 38: drossel.v1.Reservation.costs:type_name -> drossel.v1.Reservation.CostsEntry
-	52, // 39: drossel.v1.Reservation.life:type_name -> google.protobuf.Duration
-	9,  // 40: drossel.v1.Reservation.deferred:type_name -> drossel.v1.Deferred
-	4,  // 41: drossel.v1.Reservation.limits:type_name -> drossel.v1.Decision
-	40, // 42: drossel.v1.ExtendRequest.costs:type_name -> drossel.v1.ExtendRequest.CostsEntry
-	41, // 43: drossel.v1.SettleRequest.used:type_name -> drossel.v1.SettleRequest.UsedEntry
-	29, // 44: drossel.v1.SettleRequest.served:type_name -> drossel.v1.Served
-	42, // 45: drossel.v1.Served.media:type_name -> drossel.v1.Served.MediaEntry
-	43, // 46: drossel.v1.Served.tools:type_name -> drossel.v1.Served.ToolsEntry
-	44, // 47: drossel.v1.Settlement.used:type_name -> drossel.v1.Settlement.UsedEntry
-	2,  // 48: drossel.v1.LeaseRequest.check:type_name -> drossel.v1.CheckRequest
-	46, // 49: drossel.v1.LeaseRequest.purse:type_name -> drossel.v1.LeaseRequest.Purse
-	47, // 50: drossel.v1.LeaseRequest.decided:type_name -> drossel.v1.LeaseRequest.Decided
-	45, // 51: drossel.v1.LeaseRequest.turn:type_name -> drossel.v1.LeaseRequest.Turn
-	49, // 52: drossel.v1.LeaseGrant.terms:type_name -> drossel.v1.LeaseGrant.Terms
-	51, // 53: drossel.v1.LeaseGrant.answer:type_name -> drossel.v1.LeaseGrant.Answer
-	48, // 54: drossel.v1.LeaseGrant.turn:type_name -> drossel.v1.LeaseGrant.NextTurn
-	50, // 55: drossel.v1.LeaseGrant.Terms.limits:type_name -> drossel.v1.LeaseGrant.Limit
-	4,  // 56: drossel.v1.LeaseGrant.Limit.decision:type_name -> drossel.v1.Decision
-	2,  // 57: drossel.v1.RateLimiter.Check:input_type -> drossel.v1.CheckRequest
-	8,  // 58: drossel.v1.RateLimiter.CheckBatch:input_type -> drossel.v1.CheckBatchRequest
-	15, // 59: drossel.v1.LimitsStore.SetLimits:input_type -> drossel.v1.SetLimitsRequest
-	19, // 60: drossel.v1.LimitsStore.GetLimits:input_type -> drossel.v1.GetLimitsRequest
-	21, // 61: drossel.v1.LimitsList.ListLimits:input_type -> drossel.v1.ListLimitsRequest
-	24, // 62: drossel.v1.Reservations.Reserve:input_type -> drossel.v1.ReserveRequest
-	26, // 63: drossel.v1.Reservations.Begin:input_type -> drossel.v1.BeginRequest
-	27, // 64: drossel.v1.Reservations.Extend:input_type -> drossel.v1.ExtendRequest
-	28, // 65: drossel.v1.Reservations.Settle:input_type -> drossel.v1.SettleRequest
-	31, // 66: drossel.v1.Reservations.Cancel:input_type -> drossel.v1.CancelRequest
-	4,  // 67: drossel.v1.RateLimiter.Check:output_type -> drossel.v1.Decision
-	10, // 68: drossel.v1.RateLimiter.CheckBatch:output_type -> drossel.v1.CheckBatchResponse
-	16, // 69: drossel.v1.LimitsStore.SetLimits:output_type -> drossel.v1.SetLimitsResponse
-	20, // 70: drossel.v1.LimitsStore.GetLimits:output_type -> drossel.v1.GetLimitsResponse
-	22, // 71: drossel.v1.LimitsList.ListLimits:output_type -> drossel.v1.ListLimitsResponse
-	25, // 72: drossel.v1.Reservations.Reserve:output_type -> drossel.v1.Reservation
-	25, // 73: drossel.v1.Reservations.Begin:output_type -> drossel.v1.Reservation
-	25, // 74: drossel.v1.Reservations.Extend:output_type -> drossel.v1.Reservation
-	30, // 75: drossel.v1.Reservations.Settle:output_type -> drossel.v1.Settlement
-	32, // 76: drossel.v1.Reservations.Cancel:output_type -> drossel.v1.CancelResponse
-	67, // [67:77] is the sub-list for method output_type
-	57, // [57:67] is the sub-list for method input_type
-	57, // [57:57] is the sub-list for extension type_name
-	57, // [57:57] is the sub-list for extension extendee
-	0,  // [0:57] is the sub-list for field type_name
+	54, // 16: drossel.v1.LimitUsage.renews:type_name -> google.protobuf.Timestamp
+	7,  // 17: drossel.v1.LimitUsage.credits:type_name -> drossel.v1.Balance
+	2,  // 18: drossel.v1.CheckBatchRequest.checks:type_name -> drossel.v1.CheckRequest
+	34, // 19: drossel.v1.CheckBatchRequest.leases:type_name -> drossel.v1.LeaseRequest
+	53, // 20: drossel.v1.Deferred.longest_wait:type_name -> google.protobuf.Duration
+	12, // 21: drossel.v1.CheckBatchResponse.results:type_name -> drossel.v1.Result
+	35, // 22: drossel.v1.CheckBatchResponse.grants:type_name -> drossel.v1.LeaseGrant
+	4,  // 23: drossel.v1.Result.decision:type_name -> drossel.v1.Decision
+	13, // 24: drossel.v1.Result.error:type_name -> drossel.v1.Error
+	10, // 25: drossel.v1.Result.deferred:type_name -> drossel.v1.Deferred
+	14, // 26: drossel.v1.KeyLimits.key:type_name -> drossel.v1.LimitsKey
+	15, // 27: drossel.v1.SetLimitsRequest.keys:type_name -> drossel.v1.KeyLimits
+	18, // 28: drossel.v1.SetLimitsResponse.results:type_name -> drossel.v1.KeyResult
+	19, // 29: drossel.v1.KeyResult.stored:type_name -> drossel.v1.Stored
+	13, // 30: drossel.v1.KeyResult.error:type_name -> drossel.v1.Error
+	14, // 31: drossel.v1.GetLimitsRequest.key:type_name -> drossel.v1.LimitsKey
+	24, // 32: drossel.v1.ListLimitsResponse.keys:type_name -> drossel.v1.ListedKey
+	2,  // 33: drossel.v1.ReserveRequest.request:type_name -> drossel.v1.CheckRequest
+	53, // 34: drossel.v1.ReserveRequest.life:type_name -> google.protobuf.Duration
+	38, // 35: drossel.v1.ReserveRequest.known:type_name -> drossel.v1.ReserveRequest.KnownEntry
+	39, // 36: drossel.v1.ReserveRequest.maximum:type_name -> drossel.v1.ReserveRequest.MaximumEntry
+	30, // 37: drossel.v1.ReserveRequest.requested:type_name -> drossel.v1.Served
+	4,  // 38: drossel.v1.Reservation.decision:type_name -> drossel.v1.Decision
+	40, // 39: drossel.v1.Reservation.costs:type_name -> drossel.v1.Reservation.CostsEntry
+	53, // 40: drossel.v1.Reservation.life:type_name -> google.protobuf.Duration
+	10, // 41: drossel.v1.Reservation.deferred:type_name -> drossel.v1.Deferred
+	4,  // 42: drossel.v1.Reservation.limits:type_name -> drossel.v1.Decision
+	41, // 43: drossel.v1.ExtendRequest.costs:type_name -> drossel.v1.ExtendRequest.CostsEntry
+	42, // 44: drossel.v1.SettleRequest.used:type_name -> drossel.v1.SettleRequest.UsedEntry
+	30, // 45: drossel.v1.SettleRequest.served:type_name -> drossel.v1.Served
+	43, // 46: drossel.v1.Served.media:type_name -> drossel.v1.Served.MediaEntry
+	44, // 47: drossel.v1.Served.tools:type_name -> drossel.v1.Served.ToolsEntry
+	45, // 48: drossel.v1.Settlement.used:type_name -> drossel.v1.Settlement.UsedEntry
+	2,  // 49: drossel.v1.LeaseRequest.check:type_name -> drossel.v1.CheckRequest
+	47, // 50: drossel.v1.LeaseRequest.purse:type_name -> drossel.v1.LeaseRequest.Purse
+	48, // 51: drossel.v1.LeaseRequest.decided:type_name -> drossel.v1.LeaseRequest.Decided
+	46, // 52: drossel.v1.LeaseRequest.turn:type_name -> drossel.v1.LeaseRequest.Turn
+	50, // 53: drossel.v1.LeaseGrant.terms:type_name -> drossel.v1.LeaseGrant.Terms
+	52, // 54: drossel.v1.LeaseGrant.answer:type_name -> drossel.v1.LeaseGrant.Answer
+	49, // 55: drossel.v1.LeaseGrant.turn:type_name -> drossel.v1.LeaseGrant.NextTurn
+	51, // 56: drossel.v1.LeaseGrant.Terms.limits:type_name -> drossel.v1.LeaseGrant.Limit
+	4,  // 57: drossel.v1.LeaseGrant.Limit.decision:type_name -> drossel.v1.Decision
+	2,  // 58: drossel.v1.RateLimiter.Check:input_type -> drossel.v1.CheckRequest
+	9,  // 59: drossel.v1.RateLimiter.CheckBatch:input_type -> drossel.v1.CheckBatchRequest
+	16, // 60: drossel.v1.LimitsStore.SetLimits:input_type -> drossel.v1.SetLimitsRequest
+	20, // 61: drossel.v1.LimitsStore.GetLimits:input_type -> drossel.v1.GetLimitsRequest
+	22, // 62: drossel.v1.LimitsList.ListLimits:input_type -> drossel.v1.ListLimitsRequest
+	25, // 63: drossel.v1.Reservations.Reserve:input_type -> drossel.v1.ReserveRequest
+	27, // 64: drossel.v1.Reservations.Begin:input_type -> drossel.v1.BeginRequest
+	28, // 65: drossel.v1.Reservations.Extend:input_type -> drossel.v1.ExtendRequest
+	29, // 66: drossel.v1.Reservations.Settle:input_type -> drossel.v1.SettleRequest
+	32, // 67: drossel.v1.Reservations.Cancel:input_type -> drossel.v1.CancelRequest
+	4,  // 68: drossel.v1.RateLimiter.Check:output_type -> drossel.v1.Decision
+	11, // 69: drossel.v1.RateLimiter.CheckBatch:output_type -> drossel.v1.CheckBatchResponse
+	17, // 70: drossel.v1.LimitsStore.SetLimits:output_type -> drossel.v1.SetLimitsResponse
+	21, // 71: drossel.v1.LimitsStore.GetLimits:output_type -> drossel.v1.GetLimitsResponse
+	23, // 72: drossel.v1.LimitsList.ListLimits:output_type -> drossel.v1.ListLimitsResponse
+	26, // 73: drossel.v1.Reservations.Reserve:output_type -> drossel.v1.Reservation
+	26, // 74: drossel.v1.Reservations.Begin:output_type -> drossel.v1.Reservation
+	26, // 75: drossel.v1.Reservations.Extend:output_type -> drossel.v1.Reservation
+	31, // 76: drossel.v1.Reservations.Settle:output_type -> drossel.v1.Settlement
+	33, // 77: drossel.v1.Reservations.Cancel:output_type -> drossel.v1.CancelResponse
+	68, // [68:78] is the sub-list for method output_type
+	58, // [58:68] is the sub-list for method input_type
+	58, // [58:58] is the sub-list for extension type_name
+	58, // [58:58] is the sub-list for extension extendee
+	0,  // [0:58] is the sub-list for field type_name
 }
 
 func init() { file_drosselv1_drossel_proto_init() }
@@ -4050,12 +4118,12 @@ func file_drosselv1_drossel_proto_init() {
 	file_drosselv1_drossel_proto_msgTypes[0].OneofWrappers = []any{}
 	file_drosselv1_drossel_proto_msgTypes[1].OneofWrappers = []any{}
 	file_drosselv1_drossel_proto_msgTypes[2].OneofWrappers = []any{}
-	file_drosselv1_drossel_proto_msgTypes[9].OneofWrappers = []any{
+	file_drosselv1_drossel_proto_msgTypes[10].OneofWrappers = []any{
 		(*Result_Decision)(nil),
 		(*Result_Error)(nil),
 		(*Result_Deferred)(nil),
 	}
-	file_drosselv1_drossel_proto_msgTypes[15].OneofWrappers = []any{
+	file_drosselv1_drossel_proto_msgTypes[16].OneofWrappers = []any{
 		(*KeyResult_Stored)(nil),
 		(*KeyResult_Error)(nil),
 	}
@@ -4065,7 +4133,7 @@ func file_drosselv1_drossel_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_drosselv1_drossel_proto_rawDesc), len(file_drosselv1_drossel_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   50,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   4,
 		},
