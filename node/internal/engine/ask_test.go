@@ -69,7 +69,8 @@ func TestAskNewOwnerAtOnce(t *testing.T) {
 func TestOwnedCheckDoesNotAllocate(t *testing.T) {
 	e := startEngine(t, "policies: {api: {key: [user], limits: [{rate: 1000000/s}]}}")
 	for name, req := range map[string]policy.Request{
-		"take": {Policy: "api", Key: "ann"}, "look": {Policy: "api", Key: "ann", CheckOnly: true},
+		"take":                 {Policy: "api", Key: "ann"},
+		"look of a middleware": {Policy: "api", Key: "ann", CheckOnly: true, Phase: policy.Admission},
 	} {
 		if n := testing.AllocsPerRun(1000, func() { check(t, e, req) }); n != 0 {
 			t.Errorf("%s: %v allocations, want none", name, n)

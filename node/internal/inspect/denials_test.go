@@ -25,7 +25,7 @@ func newCluster(others ...string) *cluster.Cluster {
 // TestUnknownDenial: operators learn which nodes did not reply, and tenants do not.
 func TestUnknownDenial(t *testing.T) {
 	cl := newCluster("c", "b")
-	ds := NewDenials(cl, DenialsConfig{Retention: time.Hour})
+	ds := NewDenials(cl, DenialsConfig{Denials: func() *denials.Log { return nil }})
 	var id policy.DenialID
 	if _, err := ds.Why(t.Context(), id, ""); !errors.Is(err, policy.ErrUnavailable) {
 		t.Errorf("before the start: %v", err)

@@ -31,7 +31,7 @@ func (f *fixture) deny(degraded bool, user string, attributes ...string) policy.
 
 func (f *fixture) find(id policy.DenialID) *denials.Denial {
 	f.Helper()
-	d := f.denials.Log.Find(time.Now(), id)
+	d := f.denials.Log().Find(time.Now(), id)
 	if d == nil {
 		f.Fatalf("denial %v was not kept", id)
 	}
@@ -114,7 +114,7 @@ func TestForget(t *testing.T) {
 	run(t, func(f *fixture) {
 		ann, bob := f.deny(false, "ann"), f.deny(false, "bob")
 		f.denials.Forget("api", []string{"ann"})
-		if d := f.denials.Log.Find(time.Now(), ann); d != nil || f.find(bob).Request.Key != "bob" {
+		if d := f.denials.Log().Find(time.Now(), ann); d != nil || f.find(bob).Request.Key != "bob" {
 			f.Errorf("%+v is still kept", d)
 		}
 	})
@@ -122,7 +122,7 @@ func TestForget(t *testing.T) {
 
 func (f *fixture) consumers(k *rules.Key, limit string) denials.Tally {
 	l := denials.Limit{Key: k.ID, Policy: k.Plan.Name, Name: limit}
-	return f.denials.Log.Sum(l, time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
+	return f.denials.Log().Sum(l, time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
 }
 
 func TestConsumersAreTalliedBeyondHalf(t *testing.T) {
@@ -141,7 +141,7 @@ func TestConsumersAreTalliedBeyondHalf(t *testing.T) {
 		if got.Taken != 35 || len(got.Callers) != 2 || got.Callers[0].Name != "batch" || got.Callers[0].Taken != 30 {
 			f.Errorf("tally = %+v, want 30 of batch and 5 of web", got)
 		}
-		if name := f.denials.Log.Names.Of(k.ID); name != "ann" {
+		if name := f.denials.Log().Names.Of(k.ID); name != "ann" {
 			f.Errorf("name of the key = %q", name)
 		}
 	})
