@@ -159,7 +159,7 @@ func TestLookFollowsAllowances(t *testing.T) {
 			if check(t, nodes[1], req).DecidedBy == policy.Lease {
 				local++
 			}
-			time.Sleep(20 * time.Millisecond)
+			time.Sleep(37 * time.Millisecond) // often enough for an allowance, and too rarely for a lease
 		}
 		time.Sleep(500 * time.Millisecond)
 		wantLook(t, nodes, req, "api/day: 200 of 5000 requests, 0 reserved, 4800 left in 24h0m0s")

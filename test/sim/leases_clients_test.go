@@ -79,6 +79,7 @@ func TestClientCloses(t *testing.T) {
 			req.Cost = 3
 			d, want := o.repeat(t, req, time.Second), f.look(g)
 			want.DecidedBy, want.Remaining, want.ResetAfter = policy.Lease, d.Remaining, d.ResetAfter
+			want.Limits = nil
 			if o.Close(); d != want || o.Stats().ByLease < 50 {
 				t.Errorf("through %s: %+v, want %+v; %+v", m.name, d, want, o.Stats())
 			}
