@@ -148,7 +148,7 @@ func TestOnlyAuditedCommandsOfferReason(t *testing.T) {
 	slices.Sort(offering)
 	want := "api-key import, api-key new, api-key rm, api-key set, " +
 		"api-key update, block add, block import, block rm, breaker close, breaker open, credit add, customer import, customer resume, " +
-		"customer rm, customer set, customer suspend, forget-key, " +
+		"customer rm, customer set, customer suspend, forget-key, limits off, limits on, " +
 		"members rm, override import, override rm, override set, policy apply, policy rollback, policy withdraw, reset, " +
 		"state backup, token new, token rm, upgrade finalize"
 	if got := strings.Join(offering, ", "); got != want {

@@ -68,8 +68,9 @@ below /usr/share/doc/drossel.`,
 func addCommands(root *cobra.Command) {
 	cli.AddGroup(root, "Get started", demoCommand(), serveCommand(), monitorcmd.Status())
 	cli.AddGroup(root, "Limit requests", checkcmd.Check(), checkcmd.Reserve(), checkcmd.Settle(), checkcmd.Cancel())
-	cli.AddGroup(root, "Configure limits and access", policycmd.Command(), overridecmd.Command(), accesscmd.Breaker(),
-		accesscmd.Block(), accesscmd.Customer(), accesscmd.APIKey(), accesscmd.Credit(), accesscmd.Token())
+	cli.AddGroup(root, "Configure limits and access", policycmd.Command(), overridecmd.Command(), accesscmd.Limits(),
+		accesscmd.Breaker(), accesscmd.Block(), accesscmd.Customer(), accesscmd.APIKey(), accesscmd.Credit(),
+		accesscmd.Token())
 	cli.AddGroup(root, "Monitor and troubleshoot", monitorcmd.Top(), monitorcmd.Why(), usagecmd.Usage(),
 		usagecmd.Reset(), monitorcmd.Doctor(), monitorcmd.Audit(), monitorcmd.Leases(), usagecmd.Meter())
 	cli.AddGroup(root, "Manage the cluster", monitorcmd.Members(), monitorcmd.Ring(), clustercmd.Upgrade(),

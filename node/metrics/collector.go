@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -90,6 +91,11 @@ func (c *Collector) Collect(out chan<- prometheus.Metric) {
 	counter(checksWithoutLimit, s.NoPolicy, "no_policy")
 	counter(checksWithoutLimit, s.MissingKey, "missing_key")
 	collectBreakers(s.Breakers, gauge)
+	for name, wouldDeny := range s.LimitsOff {
+		name = cmp.Or(name, "(all)")
+		gauge(limitsOff, 1, name)
+		counter(limitsOffDenials, wouldDeny, name)
+	}
 	counter(requests, s.Allowed, "allowed")
 	counter(requests, s.Denied, "denied")
 	collectByLabel(routeRequests, s.RequestsByRoute, out)

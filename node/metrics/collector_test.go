@@ -35,6 +35,31 @@ func start(t *testing.T) *node.Node {
 	return n
 }
 
+func TestLimitsOff(t *testing.T) {
+	n := start(t)
+	if _, err := n.TurnLimitsOff(t.Context(), "", time.Time{}, ""); err != nil {
+		t.Fatal(err)
+	}
+	for range 5 {
+		if _, err := n.Check(t.Context(), policy.Request{Policy: "api", Key: "ann"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	const want = `
+# HELP drossel_limits_off 1 while an operator has turned off the limits of a name, or (all).
+# TYPE drossel_limits_off gauge
+drossel_limits_off{policy="(all)"} 1
+# HELP drossel_limits_off_denials_total Requests received by this node that limits would have denied since they were turned off.
+# TYPE drossel_limits_off_denials_total counter
+drossel_limits_off_denials_total{policy="(all)"} 3
+`
+	err := testutil.CollectAndCompare(metrics.NewCollector(n), strings.NewReader(want),
+		"drossel_limits_off", "drossel_limits_off_denials_total")
+	if err != nil {
+		t.Error(err)
+	}
+}
+
 func TestCollector(t *testing.T) {
 	n := start(t)
 	for range 5 {

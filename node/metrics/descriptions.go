@@ -69,6 +69,10 @@ var (
 		"Times that the active policies were replaced.")
 	policyRefused = desc("policy_refused_total",
 		"Times that new policies were invalid or could not be read.")
+	limitsOff = desc("limits_off",
+		"1 while an operator has turned off the limits of a name, or (all).", "policy")
+	limitsOffDenials = desc("limits_off_denials_total",
+		"Requests received by this node that limits would have denied since they were turned off.", "policy")
 	breakerOpen = desc("breaker_open",
 		"1 while an operator has opened the policy's breaker, and 0 after it is closed again.", "policy")
 )
@@ -255,7 +259,7 @@ func (c *Collector) Describe(out chan<- *prometheus.Desc) {
 		checksServed, checksOtherRing, checksRelayed, checksOtherLimits, checksParked, checksRejected,
 		checksBlocked, blockedNetworks,
 
-		policyOutdatedMembers, policyRevision, policyChanges, policyRefused, breakerOpen,
+		policyOutdatedMembers, policyRevision, policyChanges, policyRefused, breakerOpen, limitsOff, limitsOffDenials,
 
 		leaseHotGroups, leaseTokensOut, leaseTokensMax, leaseRatio, leaseTokensBurned, leaseRecalls,
 		leaseRequestsSent, leaseRequestsReceived, leasesHeld,

@@ -6,7 +6,7 @@ type Gap struct {
 	// "tier" if requests have an unknown one, "in_flight" if a concurrency limit gets only plain checks,
 	// "price" if calls have usage without a price, "unmatched" if requests match no policy or narrowly
 	// miss one, "refused" if a listener refuses a caller, or "claim" if JWTs lack an attribute.
-	// Behind Envoy it is also "descriptor" if the
+	// Node.Examine also reports limits that are "off". Behind Envoy it is also "descriptor" if the
 	// policy's attributes arrive separately, "after" for zero hits without cost.after, or "hits" for a charge
 	// without hits, or hits that count in two units.
 	Kind string `json:"kind"`

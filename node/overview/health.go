@@ -124,8 +124,11 @@ func (o *Overview) faultTolerance() string {
 	return "No further node may fail."
 }
 
-// enforcement returns a sentence on whether fallbacks or gaps have admitted checks recently.
+// enforcement returns a sentence on whether limits are off, or fallbacks or gaps have admitted checks recently.
 func (o *Overview) enforcement() string {
+	if len(o.Off) > 0 {
+		return "An operator has turned limits off."
+	}
 	if lastMinute(o.History.ByRule) > 0 {
 		return "Fallbacks admitted checks in the last minute, and denied none."
 	}

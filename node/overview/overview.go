@@ -29,6 +29,8 @@ type Overview struct {
 	Health   Answer `json:"health"`
 	// Breakers are the circuit breakers that an operator has opened. Fullness mentions them first.
 	Breakers []Breaker `json:"breakers,omitempty"`
+	// Off lists the limits that an operator has turned off, sorted by name. Fullness mentions them next.
+	Off []LimitsOff `json:"off,omitempty"`
 	// Gaps are the limits that do not apply to the traffic.
 	Gaps []Gap `json:"gaps,omitempty"`
 
@@ -258,6 +260,7 @@ func (o *Overview) WithoutKeys() *Overview {
 		}
 	}
 	c.Breakers = redactBreakers(o.Breakers)
+	c.Off = redactOff(o.Off)
 	c.Nodes = slices.Clone(o.Nodes)
 	for i := range c.Nodes {
 		c.Nodes[i].Rejected.Block = ""
@@ -278,4 +281,6 @@ func redactKeys(keys []Key) []Key {
 }
 
 // Conclude derives Fullness and Health from the other fields.
-func (o *Overview) Conclude() { o.Fullness, o.Health = o.withBreakers(o.fullness()), o.health() }
+func (o *Overview) Conclude() {
+	o.Fullness, o.Health = o.withBreakers(o.withOff(o.fullness())), o.health()
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/node/internal/settings/blocks"
+	"github.com/drossel-dev/drossel/node/internal/settings/breakers"
 )
 
 // An export is a gzipped tar archive with these files, in this order.
@@ -162,7 +163,7 @@ func (c *byteCounter) Write(p []byte) (int, error) {
 // openBreakers returns the policies whose breakers are open.
 func openBreakers(all []node.Breaker) (policies []string) {
 	for _, b := range all {
-		if b.Open {
+		if b.Open && !breakers.IsOffName(b.Policy) {
 			policies = append(policies, b.Policy)
 		}
 	}

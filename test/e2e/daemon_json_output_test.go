@@ -111,7 +111,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 		"policy explain --policy api --key ann", "policy import envoy envoy.yaml", "policy import prices prices.json",
 		"policy apply next.yaml", "policy list", "policy get", "policy history", "policy withdraw", "policy rollback",
 		"override set api ann --quota 5/month", "override import overrides.csv", "override list", "override get api ann",
-		"override rm api ann", "breaker open api", "breaker list", "breaker close api",
+		"override rm api ann", "breaker open api", "breaker list", "breaker close api", "limits off", "limits on",
 		"block add 203.0.113.7", "block list", "block rm 203.0.113.7",
 		"block import bad "+file(t, "bad.txt", "192.0.2.0/24\n"), "block rm bad",
 		"api-key new --user ann", "api-key set "+hash+" --user bob", "api-key import keys.csv", "api-key list",

@@ -46,6 +46,10 @@ func (r *runner) difference(got policy.Decision, want Answer) string {
 		return "Degraded"
 	case got.Allowed != want.Allowed:
 		return "Allowed"
+	case got.ShadowDenied != want.WouldDeny:
+		return "ShadowDenied"
+	case want.WouldDeny: // later answers show what the limits have counted
+		return ""
 	case len(want.Limits) == 0 || r.hasLeases(): // see followLeases
 		return ""
 	case got.Refusal == policy.Reserved:

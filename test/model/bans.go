@@ -6,9 +6,9 @@ import (
 )
 
 // banLeft returns the rest of the ban of a demand's key. Concurrency limits have no bans, and neither
-// has a policy while it lacks BlockFor.
+// has a policy while it lacks BlockFor, or has a limit that is off.
 func (m *Model) banLeft(d demand) time.Duration {
-	if d.limit.InFlight > 0 || m.config.find(d.id.policy).BlockFor == 0 {
+	if d.limit.InFlight > 0 || m.config.find(d.id.policy).BlockFor == 0 || m.hasOff(d.id.policy) {
 		return 0
 	}
 	return max(m.bans[key{d.id.policy, d.id.value}].Sub(m.now), 0)
@@ -34,6 +34,9 @@ func (m *Model) admit(valid bool, demands []demand, mayBan bool) Answer {
 	for _, d := range a.Limits {
 		neverFits := func(o demand) bool { return o.id.policy == d.id.policy && o.cost > o.limit.capacity() }
 		blockFor := m.config.find(d.id.policy).BlockFor
+		if m.hasOff(d.id.policy) {
+			continue
+		}
 		if mayBan && !m.spares(d) && blockFor > 0 && d.denies && d.limit.InFlight == 0 && !slices.ContainsFunc(a.Limits, neverFits) {
 			m.bans[key{d.id.policy, d.id.value}] = m.now.Add(blockFor)
 		}

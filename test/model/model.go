@@ -29,6 +29,7 @@ type Model struct {
 	admitted     map[requestID]admission
 	bans         map[key]time.Time // when they end
 	pauses       map[key]pause
+	off          map[string]bool // the policies whose limits are off, and "" for all
 	reservations []*Reservation
 	topUps       map[key][]receipt
 	uptime       time.Duration // of the node that gets the next check
@@ -80,6 +81,7 @@ type Answer struct {
 	Allowed                 bool
 	Never                   bool          // waiting does not help
 	Repeated                bool          // the operation was applied before, and changed nothing
+	WouldDeny               bool          // it is admitted only because limits are off
 	Invalid                 bool          // the operation is an error
 	RetryAfter, LatestRetry time.Duration // at the least usage, and at the most
 	Banned                  []string      // the policies whose keys are banned
@@ -107,7 +109,7 @@ type Item struct {
 func New(now time.Time, c Config) *Model {
 	return &Model{
 		Tick: time.Nanosecond, Choose: func() bool { return true }, Bill: map[Item]int64{},
-		topUps: map[key][]receipt{}, pauses: map[key]pause{},
+		topUps: map[key][]receipt{}, pauses: map[key]pause{}, off: map[string]bool{},
 		now: now, config: c, stored: map[key]Layer{}, schedules: map[key]schedule{}, gained: map[limitID]time.Time{},
 		usage: map[limitID][]*counter{}, admitted: map[requestID]admission{}, bans: map[key]time.Time{}, resets: map[limitID]time.Time{},
 	}
@@ -180,7 +182,10 @@ func (m *Model) Look(r Request) Answer {
 			demands[i].cost = max(d.cost, 1) // the cost is not known yet, so something must be left
 		}
 	}
-	return m.admit(valid, demands, m.config.find(r.Policy).After)
+	wouldDeny := m.waive(slices.Clone(demands), true)
+	a := m.admit(valid, demands, m.config.find(r.Policy).After)
+	a.WouldDeny = a.Allowed && wouldDeny
+	return a
 }
 
 // Check charges and bills a request if it fits all limits of all its keys.
@@ -195,6 +200,7 @@ func (m *Model) Check(r Request) Answer {
 	if repeated && (first.counted || len(demands) == 0) {
 		return Answer{Allowed: true, Repeated: true, Limits: demands}
 	}
+	wouldDeny := m.waive(demands, false)
 	mustFit := slices.DeleteFunc(slices.Clone(demands), func(d demand) bool { return d.after })
 	if a := m.admit(valid, mustFit, true); !a.Allowed {
 		m.chargePastUsage(parts, demands)
@@ -209,7 +215,7 @@ func (m *Model) Check(r Request) Answer {
 		m.reopen(r)
 		m.book(m.config, r, 1, false)
 	}
-	return Answer{Allowed: true, Limits: demands}
+	return Answer{Allowed: true, WouldDeny: wouldDeny, Limits: demands}
 }
 
 // chargePastUsage charges and bills the tokens that a denied check has reported to policies with After.
@@ -386,7 +392,7 @@ func (m *Model) decide(valid bool, demands []demand) Answer {
 	a := Answer{Allowed: valid, Limits: demands}
 	for i, d := range demands {
 		room := d.limit.capacity() - d.cost
-		if d.cost == 0 || d.isAtMost(rat(room)) {
+		if d.cost == 0 || m.isOff(d.id.policy, d.limit) || d.isAtMost(rat(room)) {
 			continue
 		}
 		a.Allowed = false

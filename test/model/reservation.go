@@ -123,6 +123,7 @@ func (m *Model) hold(r *Reservation, parts []Request, requests, tokens int64, be
 			demands[i].cost += held[d.id].surplus
 		}
 	}
+	wouldDeny := r.ends.IsZero() && m.waive(demands, true)
 	decide := m.decide
 	if r.ends.IsZero() { // it is new
 		decide = func(valid bool, demands []demand) Answer { return m.admit(valid, demands, true) }
@@ -156,7 +157,7 @@ func (m *Model) hold(r *Reservation, parts []Request, requests, tokens int64, be
 	r.request.Tokens = max(r.request.Tokens, tokens)
 	r.begun = r.begun || begin
 	r.ends = m.now.Add(r.life)
-	return Answer{Allowed: true, Limits: demands}
+	return Answer{Allowed: true, WouldDeny: wouldDeny, Limits: demands}
 }
 
 // Settle frees the slots, and replaces the reserved amounts by those used in the limits that still
@@ -180,7 +181,9 @@ func (m *Model) Settle(r *Reservation, requests, tokens int64) Answer {
 	demands := m.demands(r.parts, false)
 	m.settleTurns(r, demands, requests, tokens)
 	for _, h := range charged {
-		m.charge(h.id, r.lacks(h, requests, tokens))
+		if h.limit.Quota != "" || !m.isOff(h.id.policy, h.limit) { // a rate that is off takes no debt
+			m.charge(h.id, r.lacks(h, requests, tokens))
+		}
 	}
 	r.request.Requests = requests
 	r.request.Tokens = tokens

@@ -67,3 +67,38 @@ func TestResumesAtItsOwnRate(t *testing.T) {
 		}
 	}
 }
+
+// TestRateNeedsItsNameToBeOff ties the margins of this package to those by which a node recognizes outgoing calls.
+func TestRateNeedsItsNameToBeOff(t *testing.T) {
+	for _, rate := range []string{"1/500ms", "1/s", "1/min", "1/15s; 8/30s"} {
+		synctest.Test(t, func(t *testing.T) {
+			n, err := node.New(node.Config{})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if err := n.Start(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			defer n.Close()
+			r, err := (&Options{Rate: rate}).parseRate(1)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, name := range []string{"", "out"} {
+				if _, err := n.TurnLimitsOff(t.Context(), name, time.Time{}, ""); err != nil {
+					t.Fatal(err)
+				}
+				for _, req := range []policy.Request{
+					{Policy: "out", Key: "a", Limit: r.window, Longer: r.budgets},
+					{Policy: "out", Key: "a" + turnSuffix, Limit: r.pacer(time.Hour)},
+				} {
+					results := n.CheckBatch(t.Context(), []policy.Request{req})
+					d, err := n.Check(t.Context(), req)
+					if isOff := d.Allowed && d.Wait() == 0; err != nil || results[0].Err != nil || isOff != (name != "") {
+						t.Errorf("%s, with %q off: %+v, %v", rate, name, d, err)
+					}
+				}
+			}
+		})
+	}
+}

@@ -52,7 +52,7 @@ const (
 // Routes returns the routes of operators. It does not call the node.
 func (a *Admin) Routes() []web.Route {
 	routes := slices.Concat(a.clusterRoutes(), a.policyRoutes(), a.breakerRoutes(), a.blockRoutes(), a.tokenRoutes(),
-		a.overrideRoutes(), a.apiKeyRoutes(), a.customerRoutes(), a.usageRoutes())
+		a.overrideRoutes(), a.apiKeyRoutes(), a.customerRoutes(), a.usageRoutes(), a.enforcementRoutes())
 	for i, route := range routes {
 		routes[i].Serve = func(w http.ResponseWriter, r *http.Request) error { return withStatus(route.Serve(w, r)) }
 	}

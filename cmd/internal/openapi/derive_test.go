@@ -23,7 +23,7 @@ import (
 // reflection.
 var responseTypes = []any{
 	access.Listed{}, doctor.Report{}, node.Applied{}, node.AuditPage{}, node.BreakerStatus{}, node.ForgottenKeys{},
-	node.BlockStatus{},
+	node.BlockStatus{}, node.EnforcementStatus{},
 	node.BlockListStatus{},
 	node.KeyUsage{}, node.LeasesStatus{}, node.MemberStatus{}, node.PartitionStatus{}, node.Reason{},
 	node.RingStatus{}, node.TokenChange{}, node.UpgradeStatus{}, api.PolicyResponse{}, api.TokenResponse{},

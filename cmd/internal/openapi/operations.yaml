@@ -26,6 +26,7 @@ tags:
   - {name: Policies, description: Inspect and change the policies of the cluster.}
   - {name: Overrides, description: Give single keys other limits than their policy does.}
   - {name: Customers, description: "Manage API keys, inspect usage and denials, and erase customer data."}
+  - {name: Enforcement, description: Turn limits off for a while.}
   - {name: Breakers, description: Deny all requests of a policy.}
   - {name: Blocks, description: Deny all requests from an address or a network.}
   - {name: Access, description: Manage access tokens and read the audit log.}
@@ -612,6 +613,24 @@ operations:
     body: ForgetKeyRequest
     returns: ForgottenKeys
     errors: [400, 404, 413, 415]
+
+  POST /v1/enforcement/off: &enforcement
+    id: turnLimitsOff
+    tag: Enforcement
+    summary: Turn limits off
+    description: >-
+      The limits deny and delay nothing on all nodes, but quotas keep counting. Limits in money or model tokens,
+      `protect` and the pacing of outgoing calls need their name. `GET /v1/overview` lists what is off.
+    parameters: [*reason]
+    body: LimitsOffRequest
+    returns: EnforcementStatus
+    errors: [400, 404, 413, 415]
+  POST /v1/enforcement/on:
+    <<: *enforcement
+    id: turnLimitsOn
+    summary: Turn limits on
+    description: Without a name, this also turns on the limits that were turned off by name.
+    body: LimitsOnRequest
 
   GET /v1/breakers:
     id: listBreakers

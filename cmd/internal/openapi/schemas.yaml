@@ -561,6 +561,19 @@ written:
       dry_run: *dryRun
       keep_counts: {type: boolean, description: Keep the usage counters until the limits have refilled.}
 
+  LimitsOffRequest:
+    type: object
+    additionalProperties: false
+    properties:
+      name: &limitsName {type: string, minLength: 1, description: A policy or a limit in code. Omit it for all limits.}
+      reason: &limitsReason {type: string, description: One line of up to 500 bytes. The default is `X-Drossel-Reason`.}
+      expires_at: {type: string, description: "When the limits are on again: a time in RFC 3339, or a date. The default is in an hour."}
+  LimitsOnRequest:
+    type: object
+    additionalProperties: false
+    properties:
+      name: *limitsName
+      reason: *limitsReason
   BreakerRequest:
     type: object
     additionalProperties: false
@@ -756,6 +769,19 @@ derived:
       lack: &lack The members that may not have the change, with the reason.
       unchanged: The breaker was already in the requested state.
       automatic: The number of protected backends with an open automatic breaker, by policy.
+  node.EnforcementStatus:
+    about: The result of turning limits off or on.
+    fields:
+      "off": The limits that are off now.
+      kept: *kept
+      lack: *lack
+      unchanged: The limits were on already.
+  overview.LimitsOff:
+    about: Limits that an operator has turned off.
+    fields:
+      name: A policy or a limit in code. Absent for all limits.
+      expires_at: When they are on again.
+      would_deny: The number of requests that they would have denied, at the nodes that have answered.
   breakers.Breaker:
     about: The manual breaker of a policy.
     fields:

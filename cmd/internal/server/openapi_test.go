@@ -168,6 +168,11 @@ func callChecks(c *contract) {
 	c.call(404, "POST /v1/breakers/open", `{"policy": "none"}`)
 	c.call(404, "GET /v1/breakers?policy=none", "")
 
+	c.call(200, "POST /v1/enforcement/off", `{"name": "gateway", "reason": "incident", "expires_at": "2999-01-01"}`)
+	c.call(200, "GET /ui/api/overview?hide=", "")
+	c.call(200, "POST /v1/enforcement/on", `{}`)
+	c.call(404, "POST /v1/enforcement/off", `{"name": "none"}`)
+
 	c.call(200, "POST /v1/blocks", `{"network": "198.51.100.0/24", "reason": "scraping", "expires_at": "2999-01-01"}`)
 	c.call(200, "POST /v1/blocks", `{"network": "198.51.100.0/24", "force": true}`)
 	c.call(429, "GET /v1/auth/gateway", "", "X-Forwarded-For: 198.51.100.7")

@@ -66,4 +66,6 @@ const (
 	AnnounceBlockLists protocol.Method = 172
 	// SearchDenialLog asks for a line of a node's log of denials.
 	SearchDenialLog protocol.Method = 173
+	// AskLimitsOff asks what the limits that are off would have denied, and whether an inline limit is in use.
+	AskLimitsOff protocol.Method = 180
 )

@@ -42,6 +42,8 @@ func (e *Engine) fallBack(k *key, d *policy.Decision) {
 func (e *Engine) askFallbacks(k *key, d *policy.Decision) {
 	a, limit, by, decided := k.Plan.Fail(k.Cost, k.Each, k.op == opRefund)
 	switch {
+	case k.waiver != nil && k.Cost == 0: // a limit that is off does not fail closed
+		a, limit, by = bucket.Decision{Allowed: true}, k.Plan.Fallback.Least, policy.Timeout
 	case decided: // it fails open or closed, and needs no share
 	case k.booking != nil && k.booking.InFlight:
 		a, limit = e.askSlotShare(k)

@@ -32,7 +32,7 @@ func (k *key) allowanceTerms() allowance.Terms {
 // mayRepeatDenial reports whether an earlier denial can answer the operation. A request with an ID may
 // have been admitted before, which only the owner knows.
 func (k *key) mayRepeatDenial() bool {
-	isEnforcedRequest := k.asksAdmission() && !k.shadow
+	isEnforcedRequest := k.asksAdmission() && !k.shadow && k.waiver == nil
 	// A booking that a lease may pay for is a new reservation without a request ID, so it can be
 	// denied here like a plain take. The owner must see all other bookings.
 	onlyOwnerKnows := k.booking != nil && !k.leaseMayPay

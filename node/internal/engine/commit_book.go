@@ -48,7 +48,9 @@ func (e *Engine) bookLegs(
 		return out, err
 	}
 	out, err := e.bans.decide(ctx, a, &bookingTerms{op, number, a.cycle}, est, func() (outcome, error) {
-		return e.inTurn(ctx, ls, bookedAs{number, op.Life}, ask)
+		return e.inTurn(ctx, ls, bookedAs{number, op.Life}, func() (outcome, error) {
+			return e.askWhileOff(ctx, ls, est != nil, ask)
+		})
 	})
 	if err == nil {
 		e.concludeAttempt(a, out, d)

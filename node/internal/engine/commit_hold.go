@@ -115,7 +115,9 @@ func (e *Engine) checkAttempt(ctx context.Context, a *attempt, d *policy.Decisio
 // checkLegs decides a check by all its legs, and counts it.
 func (e *Engine) checkLegs(ctx context.Context, a *attempt) (outcome, error) {
 	return e.bans.decide(ctx, a, &bookingTerms{}, nil, func() (outcome, error) {
-		return e.inTurn(ctx, a.legs, bookedAs{}, func() (outcome, error) { return e.holdAndCommit(ctx, a) })
+		return e.inTurn(ctx, a.legs, bookedAs{}, func() (outcome, error) {
+			return e.askWhileOff(ctx, a.legs, false, func() (outcome, error) { return e.holdAndCommit(ctx, a) })
+		})
 	})
 }
 
@@ -271,9 +273,7 @@ func (e *Engine) prepareHold(a *attempt, i int, number uint64, left time.Duratio
 	l.started = false
 	l.unwatched = false
 	l.declined = false
-	if l.round > 0 || (l.onlyRedis && !(l.Plan.After && l.op == opLook)) { // an earlier attempt may only have looked
-		l.op = operationOf(&l.req)
-	}
+	l.restoreOperation()
 	if l.withoutRedis { // an earlier attempt priced only some of the limits
 		l.withoutRedis = false
 		l.err = l.price(&l.req)
@@ -303,6 +303,13 @@ func (e *Engine) prepareHold(a *attempt, i int, number uint64, left time.Duratio
 		h.costs = ones[:n:n]
 	} else {
 		h.costs = l.Plan.AllCosts(l.Cost, l.Each)
+	}
+}
+
+// restoreOperation gives a leg the operation of its request, if an earlier attempt may only have looked.
+func (l *leg) restoreOperation() {
+	if l.round > 0 || (l.onlyRedis && !(l.Plan.After && l.op == opLook)) {
+		l.op = operationOf(&l.req)
 	}
 }
 

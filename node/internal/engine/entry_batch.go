@@ -40,6 +40,10 @@ func (e *Engine) CheckBatch(ctx context.Context, reqs []policy.Request) []policy
 	for i := range reqs {
 		r := &results[i]
 		pl, req, err := e.batchPlan(ctx, set, &reqs[i], &r.Decision)
+		if pl != nil && pl.Off().Switch != nil { // it may have to be asked again
+			pl.Done()
+			pl = nil
+		}
 		switch {
 		case err != nil:
 			r.Err = err

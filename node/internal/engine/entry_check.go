@@ -242,6 +242,9 @@ func (e *Engine) checkMatching(
 func (e *Engine) checkKey(
 	ctx context.Context, pl *rules.Plan, req *policy.Request, d *policy.Decision, verdictOnly bool,
 ) (err error) {
+	if e.Rules.AnyOff() && pl.Off().Switch != nil { // it may have to be asked again
+		return e.checkAsLeg(ctx, pl, req, d)
+	}
 	var k key
 	k.verdictOnly = verdictOnly
 	k.deferred = req.MaxWait != 0 && pl.Pausable // it may wait for a pause, and be decided again
@@ -263,11 +266,7 @@ func (e *Engine) checkKey(
 	}
 	// The key is paused, and the request may wait for that to end. Only legs can wait, so start again.
 	if k.pause != 0 && err == nil && k.resumeDelay(ctx, req, d, 0) > 0 {
-		ls := legs{{req: *req}}
-		if err = e.locate(ctx, &ls[0].key, pl, &ls[0].req); err != nil {
-			return err
-		}
-		return e.checkAttempt(ctx, &attempt{legs: ls}, d)
+		return e.checkAsLeg(ctx, pl, req, d)
 	}
 	if k.answered { // counting was deferred
 		k.deferred = false
@@ -280,6 +279,15 @@ func (e *Engine) checkKey(
 		e.record(&k, req, d, err)
 	}
 	return err
+}
+
+// checkAsLeg is checkKey by way of all stages.
+func (e *Engine) checkAsLeg(ctx context.Context, pl *rules.Plan, req *policy.Request, d *policy.Decision) error {
+	ls := legs{{req: *req}}
+	if err := e.locate(ctx, &ls[0].key, pl, &ls[0].req); err != nil {
+		return err
+	}
+	return e.checkAttempt(ctx, &attempt{legs: ls}, d)
 }
 
 // A Handle decides requests by one policy, and saves looking it up by name.

@@ -227,7 +227,7 @@ func (ls legs) describe(a *reservations.Admitted, cl *cluster.Cluster) {
 		a.ID.Keys = append(a.ID.Keys, reservations.Key{
 			ID: l.ID, Policy: name, Part: l.part, Terms: l.Plan.Policy.Terms(&l.req), Cost: l.Cost, Each: l.Each,
 			Variant: l.Plan.VariantFor(l.base, &l.req, cl), Names: reservations.NamesOf(l.Plan), Leased: l.payment != nil,
-			Redis: reservations.RedisKeyOf(l.Plan), Override: l.overrideID,
+			Redis: reservations.RedisKeyOf(l.Plan), Override: l.overrideID, OwesQuotas: l.owesQuotas(),
 		})
 		if l.bookedAmounts != "" {
 			a.ID.Keys[len(a.ID.Keys)-1].Repeat(l.bookedAmounts)

@@ -112,13 +112,22 @@ func newCharge() *booking.Request {
 	return new(reservations.ChargeOp(rand.Uint64(), chargeTTL))
 }
 
-// price computes the cost of a request under k.Plan.
+// price computes the cost of a request under k.Plan. Limits that are waived cost nothing.
+func (k *key) price(req *policy.Request) error {
+	err := k.priceInFull(req)
+	if k.waiver != nil && err == nil {
+		k.applyWaiver()
+	}
+	return err
+}
+
+// priceInFull is price without the key's waiver.
 //
 // A policy with cost.after is asked twice for each request. Before the request runs, a look checks that
 // its limits have anything left. Afterwards the whole cost is charged, into debt if necessary, so that
 // the next look is denied. To the owner, that charge is a settlement without a reservation. In the phase
 // policy.Admission, the first step also takes the part of the cost that is already known, if any.
-func (k *key) price(req *policy.Request) (err error) {
+func (k *key) priceInFull(req *policy.Request) (err error) {
 	pl := k.Plan
 	if pl.IsFlat(req) {
 		k.Cost, k.Each = max(req.Cost, 1), nil

@@ -98,13 +98,13 @@ func (l *leg) holdSurplus(maximum map[string]int64, requested *policy.Served) {
 		most = p.MaxCosts(terms, tokens, requested)
 	}
 	expected := rules.CostList(len(l.Plan.Limits), l.Cost, l.Each)
-	held := slices.Clone(expected)
+	held, off := slices.Clone(expected), l.Plan.Off()
 	for i := range held {
 		limit, cost := &l.Plan.Limits[i], most[i]
 		if limit.Algorithm == bucket.TokenBucket && !limit.Credits { // a rate refills while the calls run
 			cost = uncached[i]
 		}
-		if unspent.IsBudget(limit) {
+		if unspent.IsBudget(limit) && !off.Has(i) {
 			held[i] = max(held[i], min(cost, limit.Most()/int64(max(p.Strict.Shards, 1))))
 		}
 	}

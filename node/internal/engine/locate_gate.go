@@ -60,6 +60,9 @@ func (g *banGate) decide(
 ) (out outcome, err error) {
 	ls := a.legs
 	ls.deferCounting()
+	if g.e.Rules.AnyOff() {
+		ls.waiveCharges(est)
+	}
 	wasDeclined := ls.any((*leg).isDeclined)
 	if wasDeclined {
 		ls.dropConditions()

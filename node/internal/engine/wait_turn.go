@@ -49,7 +49,7 @@ func (l *leg) useTurn() uint64 {
 // takeTurn waits for a turn, if one is needed. If it reports false, the leg has the denial.
 func (w *wait) takeTurn(ctx context.Context, q *waiter) (ok bool, err error) {
 	if !q.Plan.Protects {
-		if q.conditional || w.isUncontended(q) {
+		if q.conditional || w.isUncontended(q) || q.Plan.Off().All {
 			return true, nil
 		}
 		if err := w.applyAnyOverride(ctx, q.leg); err != nil || q.unlimited {
@@ -63,7 +63,7 @@ func (w *wait) takeTurn(ctx context.Context, q *waiter) (ok bool, err error) {
 		return true, nil
 	}
 	if l, watch := q.leg, &w.waiting; !l.shadow && !l.Plan.Protects {
-		r.Outdated = func() bool { return watch.isOutdated(ctx, l) }
+		r.Outdated = func() bool { return l.Plan.Off().All || watch.isOutdated(ctx, l) }
 	}
 	q.queued = true
 	turn, answered, err := w.Queues.Wait(ctx, r, w.since, q.deadline)
@@ -167,8 +167,11 @@ func (w *wait) request(q *waiter) *queues.Request {
 	r.Costs = make([]int64, len(q.Plan.Limits))
 	r.Shadow = q.shadow
 	r.HasID = q.req.ID != ""
+	off := q.Plan.Off()
 	for i := range r.Costs {
-		r.Costs[i] = w.cost(q.ID, i)
+		if q.Plan.Protects || !off.Has(i) { // the request waits only for the limits that stay on
+			r.Costs[i] = w.cost(q.ID, i)
+		}
 	}
 	if !q.Plan.Protects {
 		// The turn must last through the later queues, and until the limits have been asked.

@@ -33,7 +33,8 @@ func Audit() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "audit",
 		Short: "Show who changed what, when and from where",
-		Long: `Collects the changes to policies, overrides, breakers, blocks and access tokens from all nodes.
+		Long: `Collects the changes to policies, overrides, breakers, blocks and access tokens from all nodes,
+and when limits were turned off.
 Each node keeps its records for --audit-retention, on disk if it has a --data-dir. Nodes
 also log them as the message "audit", without customers' keys. Requires the role read.
 

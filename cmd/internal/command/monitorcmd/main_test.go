@@ -8,4 +8,5 @@ import (
 )
 
 // drossel has the commands that the tests of this package run.
-var drossel = commandtest.With(Audit, Members, Status, Top, Why, accesscmd.Breaker, checkcmd.Check, policycmd.Command)
+var drossel = commandtest.With(Audit, Members, Status, Top, Why,
+	accesscmd.Breaker, accesscmd.Limits, checkcmd.Check, policycmd.Command)

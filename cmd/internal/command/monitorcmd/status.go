@@ -17,6 +17,7 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
 	"github.com/drossel-dev/drossel/cmd/internal/english"
 	"github.com/drossel-dev/drossel/node"
+	"github.com/drossel-dev/drossel/node/overview"
 )
 
 // Status returns the command "drossel status".
@@ -71,6 +72,8 @@ type clusterStatus struct {
 	Denied       float64  `json:"denied_per_second"`
 	Fallback     float64  `json:"fallback_per_second"`
 	OpenBreakers []string `json:"open_breakers"`
+	// LimitsOff lists the limits that an operator has turned off.
+	LimitsOff []overview.LimitsOff `json:"limits_off,omitempty"`
 	// Quiet is set if some member has the long lease of a quiet cluster.
 	Quiet bool `json:"quiet,omitempty"`
 	// Finalized is nil if the node has no cluster version.
@@ -89,7 +92,7 @@ func fetchStatus(cmd *cobra.Command, c remote.Client) (*clusterStatus, error) {
 	}
 	s := &clusterStatus{
 		Cluster: o.Cluster, Node: o.AskedAt, Problem: unhealthy(members, 0),
-		Members: map[string]int{}, Policies: map[string]int{}, OpenBreakers: []string{},
+		Members: map[string]int{}, Policies: map[string]int{}, OpenBreakers: []string{}, LimitsOff: o.Off,
 		Admitted: latest(o.History.Admitted), Denied: latest(o.History.Denied), Fallback: latest(o.History.ByRule),
 	}
 	for _, r := range o.Risks() {
@@ -162,6 +165,9 @@ func (s *clusterStatus) print(out io.Writer) error {
 	row("Checks", fmt.Sprintf("%s/s admitted, %s/s denied, %s/s of these by a fallback",
 		perSecond(s.Admitted), perSecond(s.Denied), perSecond(s.Fallback)))
 	row("Open breakers", cmp.Or(strings.Join(s.OpenBreakers, ", "), "none"))
+	for _, off := range s.LimitsOff {
+		row("Limits off", off.String())
+	}
 	if s.Quiet {
 		row("Takeover", "about 3 s, because the cluster is quiet; --failure-timeout 400ms keeps 0.4 s")
 	}

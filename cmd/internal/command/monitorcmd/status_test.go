@@ -47,6 +47,23 @@ func TestStatusReportsCapacity(t *testing.T) {
 	}
 }
 
+func TestLimitsOffAreShown(t *testing.T) {
+	run := drossel.LiveNode(t, commandtest.PoliciesWithRate("1/h"))
+	run("limits off apj", cli.ExitNo, "did you mean", "limit in code")
+	if r := drossel.Run(t, "", "limits", "off", ""); r.Code != cli.ExitNo || !strings.Contains(r.Stderr, "name is empty") {
+		t.Errorf("an unset variable as the name: %+v", r)
+	}
+	run("limits off api --for 2h --reason incident", cli.ExitYes, "The limits of api are off until")
+	for range 3 {
+		run("check api ann", cli.ExitYes)
+	}
+	run("status", cli.ExitYes, "Limits off:", "The limits of api are off")
+	run("status --json", cli.ExitYes, `"limits_off":[{"name":"api"`, `"would_deny":2`)
+	run("top --once", cli.ExitYes, "The limits of api are off", "would have denied 2 requests")
+	run("limits on", cli.ExitYes, "All limits are on.")
+	run("check api ann", cli.ExitNo)
+}
+
 func TestStatus(t *testing.T) {
 	run := drossel.LiveNode(t, commandtest.PoliciesWithRate("60/min"))
 	run("status", cli.ExitYes, " healthy\n", "1 active", "Open breakers:  none")

@@ -11,6 +11,7 @@
 //	answers.go    combining the decisions of several plans
 //	refunds.go    which limits a refund applies to after a policy change
 //	breaker.go    manual circuit breakers
+//	off.go        which limits of a plan an operator has turned off
 //	keycache.go   cached bucket IDs of hot keys
 //	sampler.go    policies that decide only one check in N
 //	counts.go     check counters per policy

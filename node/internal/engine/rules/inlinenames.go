@@ -54,6 +54,12 @@ func (ns *InlineNames) All() map[string]*InlineName {
 	return nil
 }
 
+// MayHave reports whether this node has seen an inline limit of that name, or has seen too many to tell.
+func (ns *InlineNames) MayHave(name string) bool {
+	all := ns.All()
+	return all[name] != nil || len(all) >= maxInlineNames
+}
+
 // countsOf returns the counts for a request with an inline limit, and notes its limit.
 func (ns *InlineNames) countsOf(req *policy.Request) *Counts {
 	if req.Limit.Validate() != nil {

@@ -26,7 +26,7 @@ func (s *Set) Sole(req *policy.Request) (pl *Plan, alone bool) {
 		return nil, false
 	}
 	return plans.Enforced, plans == Plans{Enforced: plans.Enforced} && !r.open && !r.Meters && !s.Exempts(req) &&
-		r.Policy.BlockFor == 0 && !r.Policy.Pausable && s.FindBlock(req).Block == nil
+		r.Policy.BlockFor == 0 && !r.Policy.Pausable && s.FindBlock(req).Block == nil && plans.Enforced.Off().Switch == nil
 }
 
 // LeasesToClients reports whether a client can decide checks of the plan from a lease alone.

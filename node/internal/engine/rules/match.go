@@ -93,6 +93,7 @@ func (s *Set) Lists(
 		return false, nil
 	}
 	var unlimited, skippedShadow *Rule
+	var waivedBy *Switch // without it, the request would be denied for a missing key
 	for _, r := range matching {
 		policyReq := *req
 		if r != named {
@@ -129,6 +130,8 @@ func (s *Set) Lists(
 			case part.IsShadow(): // a shadow limit never rejects a request
 				skippedShadow = r
 			case missing && onMissing(r.Policy, req, named) == policy.MissingSkip:
+			case missing && onMissing(r.Policy, req, named) == policy.MissingDeny && pl.Off().All:
+				waivedBy = pl.Off().Switch
 			case missing && onMissing(r.Policy, req, named) == policy.MissingDeny:
 				r.counts.countUnchecked(uncounted, true)
 				*d = policy.Decision{
@@ -145,6 +148,9 @@ func (s *Set) Lists(
 			// Another of Envoy's descriptors may have the key.
 			r.counts.countUnchecked(uncounted || (lacksKey && req.SkipMissing), lacksKey)
 		}
+	}
+	if waivedBy != nil && !uncounted && !req.CheckOnly {
+		waivedBy.WouldDeny.Add(1)
 	}
 	if found {
 		return true, nil

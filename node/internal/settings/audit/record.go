@@ -53,6 +53,8 @@ const (
 	LimitsSet      = "limits.set"      // an override was set
 	LimitsRemove   = "limits.remove"   // an override was removed
 	LimitsExpire   = "limits.expire"   // a temporary override has ended
+	LimitsOff      = "limits.off"      // the limits of a name, or all, were turned off
+	LimitsOn       = "limits.on"       // they were turned on before their expiry
 	BreakerOpen    = "breaker.open"    // all requests of a policy are denied
 	BreakerClose   = "breaker.close"
 	BlockAdd       = "block.add" // all requests from a network are denied

@@ -7,5 +7,8 @@
 // A temporary change carries its expiry and the state that follows, so each node ends it by its own
 // clock, without a message.
 //
-// The package does not deny requests: it reports the open breakers to Config.Use.
+// The same records say which limits an operator has turned off: see [OffName].
+//
+// The package does not decide requests: it reports the open breakers to Config.Use, and the limits that are
+// off to Config.UseOff.
 package breakers

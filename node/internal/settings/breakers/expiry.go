@@ -63,8 +63,12 @@ func (s *snapshot) nextExpiry(now time.Time) (next time.Time) {
 // use reports the breakers that are open at now to Config.Use, if they have changed. The caller holds
 // s.mu.
 func (s *Syncer) use(now time.Time) {
+	s.useOff(now)
 	var open []string
 	for _, b := range s.state.Load().Records() {
+		if IsOffName(b.Policy) {
+			continue
+		}
 		b = b.at(now)
 		_, wasOpen := slices.BinarySearch(s.open, b.Policy)
 		switch {
