@@ -42,6 +42,7 @@ var counterAudit = []struct{ counters, kinds, otherwise string }{
 			"tier_denials shadow_denials ban_denials bans queue_refusals allowance_recall_denials",
 		otherwise: "verdicts are in the policy lines",
 	},
+	{counters: "limits_off_denials", otherwise: "the warning that limits are off has the count"},
 	{counters: "redis_door_refused", otherwise: "checkRefusals reports them"},
 	{counters: "checks_timed_out", otherwise: "checkTimeouts reports them"},
 	{counters: "policy_refused", otherwise: "checkPolicies reports the error while it lasts"},
