@@ -247,6 +247,25 @@ func TestWhatStaysOnWhileLimitsAreOff(t *testing.T) {
 	})
 }
 
+func TestLimitInMoneyNeedsItsName(t *testing.T) {
+	const policies = `prices: {default: {input_tokens: 1000000, output_tokens: 0}}
+policies: {spend: {key: [user], limits: [{name: money, unit: price, quota: 2/month}]}}
+`
+	explaining(t, policies, func(t *testing.T, nodes []*Node) {
+		call := policy.Request{Policy: "spend", Key: "ann", Costs: map[string]int64{"input_tokens": 1}}
+		turnOff(t, nodes[0], "")
+		wantPassing(t, nodes, call, 2, 4)
+		turnOff(t, nodes[0], "spend")
+		wantPassing(t, nodes, call, 4, 4)
+
+		// A look shows what the quota has counted beyond its amount.
+		d := check(t, nodes[1], policy.Request{Policy: "spend", Key: "ann", CheckOnly: true})
+		if !d.Allowed || d.Limits == nil || len(*d.Limits) != 1 || (*d.Limits)[0].Used != "6" {
+			t.Errorf("the look is %+v, with %+v", d, d.Limits)
+		}
+	})
+}
+
 func TestCallersAreStillIdentifiedWhileLimitsAreOff(t *testing.T) {
 	const policies = `api_keys: {invalid: guesses, keys: []}
 policies:
