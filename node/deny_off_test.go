@@ -247,6 +247,23 @@ func TestWhatStaysOnWhileLimitsAreOff(t *testing.T) {
 	})
 }
 
+func TestLimitsOfZeroAreNeverOff(t *testing.T) {
+	const policies = `policies:
+  shop: {key: [user], limits: [{name: rate, rate: 1/h}], tiers: {unpaid: {limits: {rate: 0/s}}}}
+  closed: {key: [user], limits: [{rate: 0/s, burst: 0}]}
+`
+	explaining(t, policies, func(t *testing.T, nodes []*Node) {
+		unpaid := policy.Request{Policy: "shop", Key: "eve", Attributes: attributes{"tier": "unpaid"}}
+		for _, name := range []string{"", "shop", "closed"} {
+			turnOff(t, nodes[0], name)
+			wantPassing(t, nodes, policy.Request{Policy: "shop", Key: "ann"}, 3, 3)
+			for _, req := range []policy.Request{unpaid, {Policy: "closed", Key: "ann"}, rateInCode(t, "code", "0/s")} {
+				wantPassing(t, nodes, req, 0, 3)
+			}
+		}
+	})
+}
+
 func TestLimitInMoneyNeedsItsName(t *testing.T) {
 	const policies = `prices: {default: {input_tokens: 1000000, output_tokens: 0}}
 policies: {spend: {key: [user], limits: [{name: money, unit: price, quota: 2/month}]}}

@@ -16,10 +16,11 @@ func (m *Model) TurnOn(name string) Answer {
 	return Answer{Allowed: true}
 }
 
-// isOff reports whether a limit of a policy is off. Credits never are, and tokens and outgoing calls need the name.
+// isOff reports whether a limit of a policy is off. Credits and limits of 0 never are, and tokens and outgoing
+// calls need the name.
 func (m *Model) isOff(policy string, l Limit) bool {
 	isCovered := m.off[""] && l.Unit != Tokens && !m.config.find(policy).Pausable
-	return !l.Prepaid && (m.off[policy] || isCovered)
+	return !l.Prepaid && l.capacity() > 0 && (m.off[policy] || isCovered)
 }
 
 // hasOff reports whether some limit of a policy is off, which suspends its bans.

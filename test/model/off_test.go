@@ -41,7 +41,9 @@ func offSequences(t target) *rapid.Generator[sequence] {
 			pick(g, requestQuota("b", 5), tokenQuota("b", 90)),
 		)
 		if g.chance(50) {
-			c = withOrg(c, pick(g, Limit{Name: "c", Rate: "8/min"}, requestQuota("c", 12), tokenQuota("c", 200)))
+			c = withOrg(c, pick(g,
+				Limit{Name: "c", Rate: "8/min"}, requestQuota("c", 12), tokenQuota("c", 200), Limit{Name: "c", Rate: "0/s"},
+			))
 		}
 		if g.chance(25) {
 			c.Policies[0].BlockFor = 10 * time.Second

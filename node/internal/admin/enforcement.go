@@ -170,8 +170,8 @@ func (e *Enforcement) resolve(ctx context.Context, name string) (string, error) 
 		return "", fmt.Errorf("%w: the limits of access tokens cannot be turned off: "+
 			"create a token with a higher rate, or none", policy.ErrInvalid)
 	case err != nil:
-		err = fmt.Errorf("%w. No node has seen a limit in code of that name since it started, either: "+
-			"drossel doctor lists the names in use", err)
+		err = fmt.Errorf("%w (no node has seen a limit in code of that name since it started, either: "+
+			"drossel doctor lists the names in use)", err)
 	case r.LimitsInvalidKeys():
 		err = fmt.Errorf("%w: policy %s is the limit on invalid API keys, which cannot be turned off: "+
 			"raise it in the policies", policy.ErrInvalid, r.Policy.Name)

@@ -43,7 +43,7 @@ func limitsOffCommand() *cobra.Command {
 the end.
 
 Limits in money or model tokens, protect and the pacing of outgoing calls need their
-NAME. API keys, suspensions, blocks, overrides of 0, credits, pauses and breakers always
+NAME. API keys, suspensions, blocks, limits of 0, credits, pauses and breakers always
 apply.` + limitsExitCodes,
 		Example: `  drossel limits off --reason "incident 12"
   drossel limits off exports --for 2h`,

@@ -95,7 +95,7 @@ func (p *Plan) offUnder(all switches) (o Off) {
 	for i := range p.Limits {
 		switch l := &p.Limits[i]; {
 		case !p.Inline && p.Policy.Lacks(i):
-		case l.Credits, l.Capacity() == 0 && p.isOverride(), named == nil && needsName(l):
+		case l.Credits, deniesAll(l), named == nil && needsName(l):
 			o.All = false
 		case IsQuota(l):
 			o.Quotas |= 1 << i
@@ -126,14 +126,8 @@ func (r *Rule) LimitsInvalidKeys() bool {
 	return keys != nil && keys.Invalid == r.Policy.Name
 }
 
-// isOverride reports whether the limits are those of one key, whether stored or in the policy file.
-func (p *Plan) isOverride() bool {
-	if p.Inline {
-		return false
-	}
-	_, label := p.Policy.Variant()
-	return p.override != "" || strings.HasPrefix(label, "override ")
-}
+// deniesAll reports whether a limit is 0. That withholds access, as a block does, so no switch lifts it.
+func deniesAll(l *policy.Limit) bool { return l.Capacity() == 0 && !l.Learned }
 
 // needsName reports whether a limit guards money or a backend, so that only its name turns it off.
 func needsName(l *policy.Limit) bool {
