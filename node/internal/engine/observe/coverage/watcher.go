@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
 	"github.com/drossel-dev/drossel/node/overview"
 )
@@ -101,7 +102,7 @@ type Watcher struct {
 }
 
 // SetRules discards the evidence if the policies have changed. The same ones may be activated again when a
-// node joins.
+// node joins, or when a daemon that has started reads its source again.
 func (w *Watcher) SetRules(set *rules.Set) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -109,7 +110,7 @@ func (w *Watcher) SetRules(set *rules.Set) {
 		w.arriving = make(map[string]*int64)
 		w.probe = make(map[string]string)
 	}
-	if w.set == nil || w.set.Policies != set.Policies {
+	if w.set == nil || !areSame(w.set.Policies, set.Policies) {
 		w.needs, w.unknownTiers = make(map[Need]*evidence), 0
 		w.shapes = make(map[shapeID]*shape)
 		w.unpriced = nil
@@ -130,6 +131,9 @@ func (w *Watcher) SetRules(set *rules.Set) {
 		w.samples[i].Store(maxSamples)
 	}
 }
+
+// areSame reports whether two sets are one, or were parsed from the same text.
+func areSame(a, b *policy.Set) bool { return a == b || a.Text() != "" && a.Text() == b.Text() }
 
 // Tick allows more samples, and expires old evidence.
 func (w *Watcher) Tick() {

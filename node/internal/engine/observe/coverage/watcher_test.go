@@ -47,6 +47,19 @@ func TestEvidenceExpires(t *testing.T) {
 	}
 }
 
+func TestEvidenceLastsUntilPoliciesChange(t *testing.T) {
+	for policies, want := range map[string]int{tiered: 1, strings.Replace(tiered, "1/s", "2/s", 1): 0} {
+		w := watching(t, tiered)
+		for range minMisses {
+			w.Check(&policy.Request{Attributes: map[string]string{"usr": "ann"}})
+		}
+		w.SetRules(watching(t, policies).set)
+		if got := Suspects(map[string]Report{"n1": w.Report(nil)}); len(got) != want {
+			t.Errorf("after %s: %v", policies, got)
+		}
+	}
+}
+
 func TestClientsCannotGrowMemory(t *testing.T) {
 	w := watching(t, tiered)
 	for i := range 500 {
