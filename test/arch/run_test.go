@@ -161,7 +161,7 @@ func TestRunFullExtendsPlain(t *testing.T) {
 func TestRunReportsFailedStage(t *testing.T) {
 	const stages = "static,long,race,linters,e2e"
 	for failure, stage := range map[string]string{
-		"gofmt": "static", "go vet": "linters", "ruff check": "linters", "./transport/peer": "race",
+		"gofmt": "static", "go vet": "linters", "ruff check": "linters", "-cpu 1 -timeout": "race",
 		"./test/model": "long", "./bucket/lease": "long", "-cpu 1 ./test/sim": "race", "-parallel": "e2e",
 	} {
 		t.Run(failure, func(t *testing.T) {
