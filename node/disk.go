@@ -23,6 +23,14 @@ func (c Config) checkStore(set *policy.Set) error {
 	return nil
 }
 
+// quotaRefusal returns the end of the error for a quota in code, or "" if c permits those.
+func (c Config) quotaRefusal() string {
+	if c.RequireStore && c.Groups == nil {
+		return dataDirAdvice
+	}
+	return c.NoQuotas
+}
+
 // newKeyRefusal returns the error for generating an API key, or nil if c permits that.
 func (c Config) newKeyRefusal() error {
 	if !c.RequireStore || c.Store != nil {

@@ -66,7 +66,8 @@ const (
 var (
 	missingText = regexp.MustCompile(`: attribute ("[^"]+"(?: or "[^"]+")*)` + absentOrEmpty +
 		`( \(policy [^ ]+ is decided with [^ ]+\))?$`)
-	mismatchText = regexp.MustCompile(`: ` + noSuchCost + `|: ` + addressInDoubt + `|: (` + noKeyWanted + `|` + partsWanted + `|` +
+	mismatchText = regexp.MustCompile(`: ` + noSuchCost + `|: ` + addressInDoubt + `|: ` + noQuotaInCode + `|, so ` + replacesNoCode +
+		`|: (` + noKeyWanted + `|` + partsWanted + `|` +
 		noPriceWanted + `|want \d+ parts, not \d+|` + costsWanted + `[^"]+)$`)
 )
 

@@ -9,7 +9,7 @@ import (
 
 // KeyLimits is the stored override of one key.
 type KeyLimits struct {
-	// Policy names the policy. Set either Key or Parts, as in Request, or neither if the policy has
+	// Policy names the policy, or a limit in code. Set either Key or Parts, as in Request, or neither if the policy has
 	// no key.
 	Policy string
 	Key    string
@@ -21,6 +21,8 @@ type KeyLimits struct {
 	// to what the key had before. {"expires_at": "now"} ends all temporary overrides of the key. In
 	// results, "then" has the override that follows, if any. A text with "then" replaces everything.
 	Text string
+	// Force accepts a name that is no policy, and that no node has seen as a limit in code.
+	Force bool
 }
 
 // KeyResult is the result of setting a KeyLimits.
@@ -82,6 +84,8 @@ const keepOthers = "keep_others"
 // partial list item is ignored while it does not fit the policy. "tier" replaces the key's override
 // in the policy file; with "keep_others: true" it does so only for the limits that the tier names.
 //
+// The text may also be that of Amounts.
+//
 // The result is the Enforced part of the key's variant, or nil if the key is unlimited. The error
 // is a *ParseError with all problems. p must belong to a Set.
 func (p *Policy) Stored(text string) (*Policy, error) { return p.StoredFor(text, p.enforcedRates) }
@@ -129,6 +133,14 @@ func (p *Policy) storedPart(text string, base *Policy, kind partKind, mode purpo
 	if strict, _ := p.strictness(); strict {
 		r.errorAt(1, 1, "policy %s is strict, so its overrides cannot be set at runtime: "+
 			"add tiers or overrides to the policy file", quoted(p.Name))
+		return nil, &r.err
+	}
+	if kind == inFlightPart && isRateOrQuota(text) {
+		return base, nil
+	}
+	text, err := withLimitNames(text, base, mode)
+	if err != nil {
+		r.errorAt(1, 1, "%v", err)
 		return nil, &r.err
 	}
 	v := p.withPlan(Plan{})

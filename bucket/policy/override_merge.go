@@ -33,9 +33,13 @@ type Settled struct {
 //
 // Errors are as in Stored.
 func (p *Policy) Settle(old, text string) (s Settled, err error) {
+	if text, err = withLimitNames(text, p.enforcedRates, toSet); err != nil {
+		return s, err
+	}
 	if s.Text = CompactStored(text); s.Text == "" {
 		return s, nil
 	}
+	old, _ = withLimitNames(old, p.enforcedRates, toApply) // amounts that change nothing are replaced
 	if _, err := p.storedPart(text, p.enforcedRates, enforcedPart, toSet); err != nil {
 		return s, err
 	}
@@ -130,7 +134,7 @@ func WithoutTier(text string) string {
 // then depends on the request's variant.
 func KeepsOthers(text string) bool {
 	if !strings.Contains(text, keepOthers) && hasNoLimitMap(text) {
-		return false
+		return isRateOrQuota(text)
 	}
 	var plain struct {
 		Keep   any `json:"keep_others"`

@@ -184,11 +184,15 @@ func ParseWindows(text string) (shortest bucket.Limit, longer []bucket.Limit, er
 	return all[0], all[1:], nil
 }
 
-// PeriodClass returns a number from 0 to 29 for an inline limit. Those of one name, key and class share their
-// counts. A class has the periods from 125 ms times a power of two up to twice that.
+// PeriodClass returns a number from 0 to 35 for an inline limit. Those of one name, key and class share their
+// counts. A class up to 29 has the periods from 125 ms times a power of two up to twice that. Each other class has
+// the quotas of one calendar period.
 func PeriodClass(l bucket.Limit) int {
 	const unit = 125 * time.Millisecond
-	const last = 29   // it begins at 388 days
+	const last = 29 // it begins at 388 days
+	if IsQuotaInCode(&l) {
+		return last + int(l.Calendar)
+	}
 	if l.Count == 0 { // it never refills, whichever period it names
 		return last
 	}

@@ -112,7 +112,7 @@ func (p *Policy) TierOf(req *Request) (tier string, known bool) {
 // FollowsTier reports whether the request's tier can affect the limits of a key with the given
 // stored override, which is "" if there is none. p must belong to a Set.
 func (p *Policy) FollowsTier(stored string) bool {
-	if _, invalid := p.Stored(stored); stored == "" || invalid != nil {
+	if _, invalid := p.Stored(stored); stored == "" || invalid != nil || isRateOrQuota(stored) {
 		return true
 	}
 	s := p.readStored(stored)

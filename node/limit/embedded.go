@@ -63,6 +63,9 @@ func (l *Limiter) embed(cfg *Config) (err error) {
 		return err
 	}
 	l.backend, l.node = n, n
+	if cfg.Rate != "" {
+		n.NoteRateInCode(nc.Policies)
+	}
 	l.closers = append(l.closers, func() error {
 		ctx, cancel := node.LeaveContext(n, leaveTimeout)
 		defer cancel()

@@ -17,7 +17,7 @@ import (
 //	ok, err := messages.Allow(ctx, user)
 //
 // It shares its counts with Limit(rate, Named(name)), and ResetNamed clears them. Its Handler keys by the
-// client's address. The only option is Burst. If an argument is invalid, the error wraps ErrConfig.
+// client's address. The only options are Burst and Quota. If an argument is invalid, the error wraps ErrConfig.
 //
 // NamedRate starts nothing, so you can call it for each job, with the rate of that job's plan. The result
 // works until l is closed, and its own Close does nothing: call Run or Close on l.
@@ -26,10 +26,10 @@ func (l *Limiter) NamedRate(name, rate string, options ...Option) (*Limiter, err
 	if name == "" || len(name) > policy.MaxNameBytes {
 		return nil, invalid(fmt.Errorf("the name of NamedRate has %d bytes, want 1 to %d", len(name), policy.MaxNameBytes))
 	}
-	if o.key != nil || o.name != "" || o.with != nil {
-		return nil, invalid(errors.New("NamedRate takes only the option Burst: for a middleware with others, use Limit"))
+	if o.key != nil || o.name != "" || o.with != nil || o.quota != nil && !o.hasFixedQuota {
+		return nil, invalid(errors.New("NamedRate takes only the options Burst and Quota: for a middleware with others, use Limit"))
 	}
-	parsed, err := parseRate(rate, o.burst)
+	parsed, err := o.parse(rate, nil)
 	if err != nil {
 		return nil, invalid(fmt.Errorf("rate of NamedRate: %w", err))
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/drossel-dev/drossel/transport/middleware"
 )
 
-// An Option configures Limiter.Limit and Limiter.LimitFunc. Burst also applies to Limiter.NamedRate.
+// An Option configures Limiter.Limit and Limiter.LimitFunc. Burst and Quota also apply to Limiter.NamedRate.
 type Option func(*routeOptions)
 
 type routeOptions struct {
@@ -19,7 +19,10 @@ type routeOptions struct {
 	user  func(*http.Request) string
 	name  string
 	burst int64
-	with  *middleware.Options
+	quota func(*http.Request) (string, error) // ignores the request if hasFixedQuota
+
+	hasFixedQuota bool
+	with          *middleware.Options
 }
 
 // By counts requests by the result of key. A request whose key is empty gets status 400, and one whose key is its address counts as without By. Operators can
@@ -95,6 +98,45 @@ func Burst(n int64) Option {
 		panic(fmt.Errorf("%w: Burst is %d, want 1 to %d", ErrConfig, n, int64(bucket.MaxTokens)))
 	}
 	return func(o *routeOptions) { o.burst = n }
+}
+
+// Quota adds a calendar quota in UTC, such as "1000/month". With it, the rate may be "". The limit must be Named, and
+// whatever counts it needs a data directory: see Config.DataDir. Otherwise requests get status 500.
+func Quota(quota string) Option {
+	return func(o *routeOptions) {
+		o.quota = func(*http.Request) (string, error) { return quota, nil }
+		o.hasFixedQuota = true
+	}
+}
+
+// QuotaFunc is Quota for each request, such as that of the user's plan. A key keeps its usage when the amount
+// changes. For "", the request has only the rate. Errors are as for the function of LimitFunc.
+func QuotaFunc(quota func(*http.Request) (string, error)) Option {
+	if quota == nil {
+		panic(fmt.Errorf("%w: QuotaFunc needs a function that returns the quota", ErrConfig))
+	}
+	return func(o *routeOptions) {
+		o.quota = quota
+		o.hasFixedQuota = false
+	}
+}
+
+// parse returns the limit of a request with the given rate. r may be nil unless there is a QuotaFunc.
+func (o *routeOptions) parse(rate string, r *http.Request) (_ *codeRate, err error) {
+	var quota string
+	if o.quota != nil {
+		if quota, err = o.quota(r); err != nil {
+			return nil, err
+		}
+	}
+	return parseRate(rate, quota, o.burst)
+}
+
+// requireName panics for a quota without a name, because an edit could change an automatic one.
+func (o *routeOptions) requireName() {
+	if o.quota != nil && o.name == "" {
+		panic(fmt.Errorf("%w: a quota needs a name that keeps its usage when the code changes: add Named", ErrConfig))
+	}
 }
 
 // With applies the options of package middleware, such as OnDeny, Cost, Skip, Headers and CountIf. The

@@ -2,6 +2,7 @@ package limit
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
 	"time"
 
@@ -15,11 +16,14 @@ type codeRate struct {
 	longer   []bucket.Limit
 }
 
-// parseRate parses a rate. burst, unless it is 0, is that of the shortest window.
-func parseRate(text string, burst int64) (*codeRate, error) {
-	shortest, longer, err := policy.ParseWindows(text)
+// parseRate parses a rate and a quota, one of which may be "". burst, unless it is 0, is that of the shortest window.
+func parseRate(rate, quota string, burst int64) (*codeRate, error) {
+	shortest, longer, err := policy.ParseLimitInCode(rate, quota)
 	if err != nil {
 		return nil, err
+	}
+	if rate == "" && burst != 0 {
+		return nil, errors.New("a quota has no burst: remove it, or add a rate")
 	}
 	shortest.Burst = cmp.Or(burst, shortest.Burst)
 	return &codeRate{shortest, longer}, shortest.Validate()

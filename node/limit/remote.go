@@ -29,10 +29,10 @@ func (l *Limiter) connect(cfg *Config) error {
 	if cfg.Rate == "" {
 		return nil
 	}
-	rate, err := parseRate(cfg.Rate, cfg.Burst)
+	rate, err := parseRate(cfg.Rate, "", cfg.Burst)
 	if err != nil && !cfg.hasWindows() {
 		if _, err = cfg.limit(); err == nil {
-			err = fmt.Errorf("a calendar quota cannot be sent with a request: write %s into a policy, and set Policy", cfg.Rate)
+			err = fmt.Errorf("with daemons, Rate cannot be a calendar quota: call NamedRate with the option Quota(%q)", cfg.Rate)
 		}
 	}
 	if err != nil {
@@ -45,7 +45,7 @@ func (l *Limiter) connect(cfg *Config) error {
 
 // embedWindows is embed for a Rate with several windows. Unlike a policy, an inline limit reports each.
 func (l *Limiter) embedWindows(cfg Config) error {
-	rate, err := parseRate(cfg.Rate, cfg.Burst)
+	rate, err := parseRate(cfg.Rate, "", cfg.Burst)
 	if err != nil {
 		return invalid(fmt.Errorf("field Rate: %w", err))
 	}

@@ -28,7 +28,14 @@ import (
 // Limit panics if the rate is invalid, as a router does for an invalid pattern.
 func (l *Limiter) Limit(rate string, options ...Option) func(http.Handler) http.Handler {
 	o := optionsOf(options)
-	parsed, err := parseRate(rate, o.burst)
+	o.requireName()
+	if o.quota != nil && !o.hasFixedQuota {
+		if _, err := parseRate(rate, "1/month", o.burst); err != nil {
+			panic(invalid(fmt.Errorf("rate of Limit: %w", err)))
+		}
+		return l.LimitFunc(func(*http.Request) (string, error) { return rate, nil }, options...)
+	}
+	parsed, err := o.parse(rate, nil)
 	if err != nil {
 		panic(invalid(fmt.Errorf("rate of Limit: %w", err)))
 	}
@@ -55,6 +62,7 @@ func (l *Limiter) LimitFunc(rate func(*http.Request) (string, error), options ..
 		panic(invalid(errors.New("LimitFunc needs a function that returns the rate")))
 	}
 	o := optionsOf(options)
+	o.requireName()
 	opt := o.middleware(&l.routeDefaults)
 	var site *callSite
 	if o.name == "" {
@@ -66,7 +74,7 @@ func (l *Limiter) LimitFunc(rate func(*http.Request) (string, error), options ..
 		if err != nil {
 			return nil, err
 		}
-		parsed, err := parseRate(text, o.burst)
+		parsed, err := o.parse(text, r)
 		if err == nil {
 			site.warnIfLong(&opt, parsed.longestPeriod())
 		}

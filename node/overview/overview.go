@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/drossel-dev/drossel/bucket/policy"
 )
 
 // A History covers half an hour in Steps entries of one Step each, oldest first. The last step is
@@ -138,12 +140,15 @@ func (l *Limit) Full() int { return l.Keys[10] }
 // NearlyFull returns the number of keys that have used 80 % or more, including the exhausted ones.
 func (l *Limit) NearlyFull() int { return l.Keys[8] + l.Keys[9] + l.Keys[10] }
 
-// LimitName returns "policy:limit", or one name if both are the same.
-func LimitName(policy, limit string) string {
-	if limit == policy || limit == "" {
-		return policy
+// LimitName returns "policy:limit", or one name if both are the same or the limit is in code.
+func LimitName(name, limit string) string {
+	if shown := policy.ShownLimitName(name, limit); shown != limit {
+		return shown
 	}
-	return policy + ":" + limit
+	if limit == name || limit == "" {
+		return name
+	}
+	return name + ":" + limit
 }
 
 // Key describes the usage of one limit by one key. For a blocked address, Policy is empty and Limit is "a block".

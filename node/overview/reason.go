@@ -19,10 +19,12 @@ type Reason struct {
 
 	Policy    string `json:"policy,omitempty"`
 	LimitName string `json:"limit_name,omitempty"`
-	Key       string `json:"key,omitempty"`
-	Route     string `json:"route,omitempty"`
-	Model     string `json:"model,omitempty"`
-	Caller    string `json:"caller,omitempty"`
+	// Source is that of the key's KeyUsage now.
+	Source string `json:"source,omitempty"`
+	Key    string `json:"key,omitempty"`
+	Route  string `json:"route,omitempty"`
+	Model  string `json:"model,omitempty"`
+	Caller string `json:"caller,omitempty"`
 	// User, Tenant, Tier and Address describe the sender, unless they are secrets.
 	User    string `json:"user,omitempty"`
 	Tenant  string `json:"tenant,omitempty"`
@@ -252,8 +254,8 @@ func (r *Reason) customerLimit() string {
 		return "a limit shared by all customers"
 	}
 	var name string
-	if r.LimitName != r.Policy {
-		name = fmt.Sprintf(" %q", r.LimitName)
+	if shown := policy.ShownLimitName(r.Policy, r.LimitName); shown != r.Policy {
+		name = fmt.Sprintf(" %q", shown)
 	}
 	if r.Level.Unit == policy.Price { // the currency is not known
 		return "your spending limit" + name

@@ -21,8 +21,8 @@ func joinSentences(parts ...string) string { return strings.TrimSpace(strings.Jo
 
 // limitPhrase is LimitName for the middle of a sentence.
 func limitPhrase(policy, limit string) string {
-	if limit == policy || limit == "" {
-		return policy
+	if name := LimitName(policy, limit); name != policy+":"+limit {
+		return name
 	}
 	return "the " + limit + " limit of " + policy
 }

@@ -14,6 +14,8 @@ type UpgradeStatus struct {
 	Kept bool `json:"kept"`
 	// Pending describes the features that are off until the upgrade is finalized.
 	Pending []string `json:"pending,omitempty"`
+	// Replacing names the policies that will replace a limit in code of the same name once it is finalized.
+	Replacing []string `json:"replacing,omitempty"`
 	// Members are sorted by ID, and include the reporting node.
 	Members []UpgradeMember `json:"members"`
 }

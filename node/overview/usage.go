@@ -11,6 +11,9 @@ type KeyUsage struct {
 	Policy string       `json:"policy"`
 	Key    string       `json:"key"`
 	Limits []LimitUsage `json:"limits"`
+	// Source says in words whether the code, a policy or an override decides. It is empty unless a limit in code has
+	// the name.
+	Source string `json:"source,omitempty"`
 	// ShadowLimits are the limits in shadow mode, which count but never deny.
 	ShadowLimits []LimitUsage `json:"shadow_limits,omitempty"`
 	// Assumptions says what the report had to assume because the query lacks an attribute, such as the

@@ -14,13 +14,13 @@ var errRefundByID = fmt.Errorf("%w: nothing was refunded, because API keys are r
 // refundsByID reports whether req is a refund without a required API key. A node applies those for its own
 // process, but the role Check must not give credits to a customer whose key it does not have.
 func (l limiter) refundsByID(req policy.Request) bool {
-	if !req.Refund || req.Limit != nil {
-		return false
-	}
-	if req.Key == "" && req.Parts == nil {
+	if !req.Refund || req.Key == "" && req.Parts == nil {
 		return false
 	}
 	set := backend.Of(l.rates).Policies()
+	if _, unknown := set.Policy(req.Policy); unknown != nil && req.Limit != nil { // no policy replaces it
+		return false
+	}
 	keys := set.APIKeys()
 	return keys.Denies(policy.KeyMissing) && keys.Verifies(&req) && req.Attributes[keys.Attribute] == "" && !set.WaivesKey(&req)
 }

@@ -45,6 +45,7 @@ func (s *server) SetLimits(ctx context.Context, in *drosselv1.SetLimitsRequest) 
 	for i, k := range in.GetKeys() {
 		keys[i] = keyFromProto(k.GetKey())
 		keys[i].Text = k.GetLimits()
+		keys[i].Force = k.GetForce()
 	}
 	out := &drosselv1.SetLimitsResponse{Results: make([]*drosselv1.KeyResult, 0, len(keys))}
 	for _, r := range s.store.SetLimits(ctx, keys) {

@@ -23,7 +23,7 @@ func (a *Admin) apiKeyRoutes() []web.Route {
 	}
 }
 
-var errNoDataDir = invalid("this node has no data directory for API keys and customers, %s", dataDirAdvice)
+var errNoDataDir = invalid("this node has no data directory for API keys and customers, %s", DataDirAdvice)
 
 // parseHash never quotes text, because the caller may have sent the API key itself by mistake.
 func parseHash(text string) (hash policy.KeyHash, err error) {

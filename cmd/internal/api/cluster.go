@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/drossel-dev/drossel/cmd/internal/doctor"
@@ -24,7 +25,7 @@ func (a *Admin) clusterRoutes() []web.Route {
 		web.Get("/v1/doctor", a.doctor, access.Read),
 		web.Get("/v1/audit", a.audit, access.Read), // an auditor must not need write access
 		web.Get("/v1/upgrade", a.upgradeStatus, access.Read),
-		web.Post("/v1/upgrade/finalize", medium, action(a.Node.FinalizeUpgrade)),
+		web.Post("/v1/upgrade/finalize", medium, a.finalize),
 		{Method: http.MethodPost, Path: "/v1/backup", Serve: a.backup},
 	}
 }
@@ -33,6 +34,20 @@ func (a *Admin) clusterRoutes() []web.Route {
 // naming it here would link Envoy's protocol into programs that embed a node.
 func DifferencesRoute[Report any](report func() Report) web.Route {
 	return web.Get("/v1/differences", view(report), access.Read)
+}
+
+// FinalizeRequest is the body of POST /v1/upgrade/finalize.
+type FinalizeRequest struct {
+	Force bool `json:"force,omitempty"`
+}
+
+func (a *Admin) finalize(r *http.Request, in *FinalizeRequest) (node.UpgradeStatus, error) {
+	s, err := a.Node.UpgradeStatus(r.Context())
+	if err == nil && len(s.Replacing) > 0 && !in.Force {
+		return s, invalid("finalizing makes policies replace the limits in code that have their names (%s): "+
+			"rename one of each pair, or use --force if the policies should apply", strings.Join(s.Replacing, ", "))
+	}
+	return a.Node.FinalizeUpgrade(r.Context())
 }
 
 // ForgetMemberRequest is the body of POST /v1/members/forget.

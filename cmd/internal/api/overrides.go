@@ -56,7 +56,7 @@ func (a *Admin) override(r *http.Request) (overrideResponse, error) {
 	}
 	found, at, err := a.Node.Limits(r.Context(), k)
 	if err == nil && found.Text == "" {
-		err = fmt.Errorf("%w: %w: the limits of policy %s apply", web.ErrNotFound, door.ErrNoOverride, k.Policy)
+		err = fmt.Errorf("%w: %w: the limits of %s apply", web.ErrNotFound, door.ErrNoOverride, k.Policy)
 	}
 	return overrideResponse{rawJSON(found.Text), at.Number, at.Owner}, err
 }
@@ -70,6 +70,7 @@ func (a *Admin) setOverride(w http.ResponseWriter, r *http.Request) error {
 	if err != nil {
 		return err
 	}
+	k.Force = r.URL.Query().Get("force") == "true"
 	res := a.Node.SetLimits(r.Context(), []policy.KeyLimits{k})[0]
 	if res.Err != nil {
 		return res.Err
@@ -114,6 +115,7 @@ type overrideItem struct {
 	Parts     []*string       `json:"parts"`
 	Limits    json.RawMessage `json:"limits"`
 	ExpiresAt *string         `json:"expires_at"`
+	Force     bool            `json:"force"`
 }
 
 func (in *overrideItem) change() (k policy.KeyLimits, err error) {
@@ -124,6 +126,7 @@ func (in *overrideItem) change() (k policy.KeyLimits, err error) {
 		return k, invalid("a part of the key is null")
 	}
 	k.Policy = *in.Policy
+	k.Force = in.Force
 	if in.Key != nil {
 		k.Key = *in.Key
 	} else {

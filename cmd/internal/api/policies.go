@@ -103,13 +103,14 @@ func (a *Admin) apply(r *http.Request, in *ApplyRequest) (out node.Applied, err 
 	return a.Node.Apply(ctx, name, *in.Text)
 }
 
-const dataDirAdvice = "which a restart of all nodes would lose: start each node with its own --data-dir DIR, " +
+// DataDirAdvice ends the errors for state that a daemon without a data directory refuses.
+const DataDirAdvice = "which a restart of all nodes would lose: start each node with its own --data-dir DIR, " +
 	"or with --data-dir none to accept that"
 
 // NeedsDataDir returns an error if set has state that a node without a data directory must not accept.
 func NeedsDataDir(set *policy.Set, hasUsageDir bool) error {
 	if reason := review.NeedsDisk(set, hasUsageDir); reason != "" {
-		return policy.ErrorFromText(policy.ErrInvalidPolicy, reason+", "+dataDirAdvice)
+		return policy.ErrorFromText(policy.ErrInvalidPolicy, reason+", "+DataDirAdvice)
 	}
 	return nil
 }

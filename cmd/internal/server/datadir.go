@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/cmd/internal/api"
 	"github.com/drossel-dev/drossel/node"
 )
 
@@ -28,6 +29,7 @@ func (o *Options) chooseDataDir() {
 	case o.dataDir != "": // the operator has chosen one
 	case len(o.node.Join) > 0: // it may be one of many containers, whose directories are lost with them
 		o.policies.refusesDurable = true
+		o.node.NoQuotas = api.DataDirAdvice
 	default:
 		o.dataDir = defaultDataDir(o.node.Name, o.node.Gossip)
 		o.hasDefaultDir = o.dataDir != ""

@@ -117,7 +117,12 @@ func (e *Engine) CheckBatch(ctx context.Context, reqs []policy.Request) []policy
 func (e *Engine) batchPlan(
 	ctx context.Context, set *rules.Set, req *policy.Request, d *policy.Decision,
 ) (*rules.Plan, *policy.Request, error) {
-	if req.ID != "" || hasWindows(req) || wantsLimits(req) || identity.MayLookUp(set, req) {
+	if req.ID != "" || wantsLimits(req) || identity.MayLookUp(set, req) {
+		return nil, nil, nil
+	}
+	if req.Limit != nil && set.Replacement(req.Policy) != nil {
+		req = new(*req) // resolve modifies it
+	} else if hasWindows(req) {
 		return nil, nil, nil
 	}
 	t, err := e.resolve(set, req, d)
@@ -159,5 +164,5 @@ func (e *Engine) finishForwarded(ctx context.Context, f *forwarded) {
 	}
 	e.unspent.Revise(ctx, &k.Key, false, &r.Decision)
 	e.record(k, f.req, &r.Decision, r.Err)
-	k.Plan.Done()
+	k.releasePlan()
 }

@@ -42,9 +42,13 @@ func (e *Engine) check(ctx context.Context, h *Handle, req *policy.Request, d *p
 			return e.checkPending(ctx, set, who.Pending, req, d)
 		}
 	}
+	if req.Limit != nil {
+		_, err = set.Replace(req)
+	}
 	e.Coverage.Check(req)
 	// The cases share one return, because Go inlines defers only while defers times returns is at most 15.
 	switch {
+	case err != nil:
 	case hasWindows(req):
 		err = checkWindows(ctx, e, set, req, d)
 	case req.Limit != nil:
@@ -194,7 +198,7 @@ func checkWindows(ctx context.Context, e *Engine, set *rules.Set, req *policy.Re
 		return err
 	}
 	defer ls.releasePlans()
-	if err := e.checkAttempt(ctx, &attempt{legs: ls}, d); err != nil {
+	if err := e.checkAttempt(ctx, &attempt{legs: ls}, d); err != nil || d.DecidedBy == policy.Exempt {
 		return err
 	}
 	each := make([]policy.Decision, len(ls))

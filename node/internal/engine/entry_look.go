@@ -63,7 +63,17 @@ func (e *Engine) listWindows(ctx context.Context, set *rules.Set, req *policy.Re
 		return nil, err
 	}
 	defer ls.releasePlans()
-	return listEach(len(ls), func(i int) ([]policy.LimitUsage, error) { return e.listKey(ctx, ls[i].Key) })
+	return listEach(len(ls), func(i int) ([]policy.LimitUsage, error) {
+		k := ls[i].Key
+		override, err := e.overrideAt(ctx, k.Plan, k.ID)
+		if err == nil && override != "" {
+			k.Plan, err = k.Plan.WithOverride(override)
+		}
+		if err != nil || k.Plan == nil { // the latter is unlimited
+			return nil, err
+		}
+		return e.listKey(ctx, k)
+	})
 }
 
 // listPolicies lists the limits of all policies that decide a request.
@@ -154,6 +164,11 @@ func (e *Engine) overrideOf(ctx context.Context, r *rules.Rule, pl *rules.Plan, 
 	if err != nil {
 		return "", err
 	}
+	return e.overrideAt(ctx, pl, id)
+}
+
+// overrideAt is overrideOf for the key with a given bucket.
+func (e *Engine) overrideAt(ctx context.Context, pl *rules.Plan, id bucket.ID) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, e.cl.LookupTimeout(ctx, e.cl.PartitionOf(id)))
 	defer cancel()
 	return e.storedOverride(ctx, pl, id)

@@ -55,7 +55,7 @@ func (e *Engine) Report(ctx context.Context, r *rules.Rule, req policy.Request) 
 // storedOverride asks the owner for the text of a key's override, which is "" if it has none.
 func (e *Engine) storedOverride(ctx context.Context, pl *rules.Plan, id bucket.ID) (string, error) {
 	read := e.store.Get
-	if pl.Policy.CreditLimit() >= 0 { // a balance without its top-ups would be wrong
+	if !pl.Inline && pl.Policy.CreditLimit() >= 0 { // a balance without its top-ups would be wrong
 		read = e.store.Find
 	}
 	override, _, err := read(ctx, id)

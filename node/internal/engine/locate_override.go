@@ -26,12 +26,12 @@ const maxSwitches = 32
 // CachedOverride returns the plan that replaces pl for a key, as its owner last reported. override
 // is nil if the key is unlimited. ok is false if no override is cached.
 func (e *Engine) CachedOverride(pl *rules.Plan, id bucket.ID) (override *rules.Plan, ok bool, err error) {
-	if pl.Rule == nil || e.overrides.IsEmpty() {
+	if !pl.TakesOverrides() || e.overrides.IsEmpty() {
 		return nil, false, nil
 	}
 	cached, ok := e.overrides.Find(id)
 	if ok {
-		override, err = pl.Rule.Override(cached.Text, pl)
+		override, err = pl.WithOverride(cached.Text)
 	}
 	return override, ok, err
 }
@@ -42,14 +42,14 @@ func (e *Engine) applyKnownOverride(k *key, req *policy.Request, d *policy.Decis
 	if e.overrides.IsEmpty() || k.switched || k.unlimited { // there is none, or it is applied already
 		return nil
 	}
-	if k.Plan.Rule == nil || k.Plan.IsStrict() { // no override applies to such limits
+	if !k.Plan.TakesOverrides() {
 		return nil
 	}
 	cached, ok := e.overrides.Find(k.ID)
 	if !ok {
 		return nil
 	}
-	override, err := k.Plan.Rule.Override(cached.Text, k.Plan)
+	override, err := k.Plan.WithOverride(cached.Text)
 	if err != nil {
 		return nil // ask the owner again
 	}
@@ -79,9 +79,9 @@ func (e *Engine) applyReportedOverride(k *key, req *policy.Request, d *policy.De
 	k.switches++
 	// An empty text means that the override is gone, so base applies again. If the reported limits
 	// cannot be used, the fallback decides under base.
-	override, usable := base, base.Rule != nil && k.switches <= maxSwitches
+	override, usable := base, base.TakesOverrides() && k.switches <= maxSwitches
 	if usable && k.override != "" {
-		if override, err = base.Rule.Override(k.override, base); err != nil { // no memory for its limits
+		if override, err = base.WithOverride(k.override); err != nil { // no memory for its limits
 			override, usable = base, false
 		}
 	}

@@ -46,6 +46,10 @@ func (t *Table) StoredEntry(part int, id bucket.ID) Entry {
 	return Entry{id, e.number, e.stored}
 }
 
+// CopyMark starts the text of an entry that repeats the override of a limit in code at the bucket of one window.
+// The rest is the text of the original, which has a name entry and expires.
+const CopyMark = "\x04"
+
 // ExpiryMark starts the text of an entry that its owner must revise at a certain time. That time
 // follows as 8 bytes: Unix microseconds, big-endian. The table only reports such entries when they
 // are due; see Expired.

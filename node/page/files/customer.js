@@ -126,6 +126,7 @@ function limits(c, u, hide) {
       h('h3', {}, 'Override', override.expires_at && ` until ${moment(override.expires_at)}`),
       h('div', {class: 'box'}, h('pre', {}, overrideText(override.text))),
     ],
+    u.source && note(`These limits come from ${u.source}.`),
     u.assumptions?.map(text => note(sentence(text))),
   );
 }

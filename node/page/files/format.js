@@ -12,11 +12,15 @@ export const plural = (n, singular, pluralForm) => `${number(n)} ${n === 1 ? sin
 
 export const clock = time => new Date(time).toISOString().slice(11, 19);
 
-export const limitName = (policy, limit) => (!limit || limit === policy ? policy : `${policy}:${limit}`);
+export const limitName = (policy, limit) =>
+  isInCode(limit) ? policy + limit.slice('inline'.length) : !limit || limit === policy ? policy : `${policy}:${limit}`;
+
+// isInCode reports whether a decision's name of a limit is that of a limit in code, or of one of its windows.
+const isInCode = limit => /^inline(-|$)/.test(limit);
 
 // limitPhrase is limitName for the middle of a sentence.
 export const limitPhrase = (policy, limit) =>
-  !limit || limit === policy ? `the limit of ${policy}` : `the ${limit} limit of ${policy}`;
+  !limit || limit === policy || isInCode(limit) ? `the limit of ${limitName(policy, limit)}` : `the ${limit} limit of ${policy}`;
 
 // readable undoes the escaping of the parts of a key that were escaped only for their quotation marks.
 export const readable = key =>

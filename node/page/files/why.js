@@ -45,7 +45,7 @@ export function why({overview: o, detail: r}) {
     note(
       r.degraded
         ? 'A fallback decided.'
-        : !r.shadow && !['breaker', 'blocked'].includes(r.decided_by) && 'The policies denied it. No failure was involved.',
+        : !r.shadow && !['breaker', 'blocked'].includes(r.decided_by) && 'A limit denied it. No failure was involved.',
     ),
     asCustomer,
     h(
@@ -119,6 +119,7 @@ function decision(r) {
     `${plural(r.denials, 'request', 'requests')} ${r.from_log ? 'in that minute' : 'with this ID'}`,
     definitionList([
       ['Limit', r.policy && policyLink(r.policy, limitName(r.policy, r.limit_name))],
+      ['Limits from', r.source],
       ['Breaker', r.breaker],
       ['Block', r.block],
       ['Block now', r.decided_by === 'blocked' && (r.block_lifted ? 'ended' : 'in force')],

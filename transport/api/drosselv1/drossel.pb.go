@@ -222,8 +222,8 @@ func (DecidedBy) EnumDescriptor() ([]byte, []int) {
 
 type CheckRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The policy to apply. If empty, all policies that match the attributes apply. With an inline
-	// limit it is only a namespace for keys, and need not exist.
+	// The policy to apply. If empty, all policies that match the attributes apply. With a limit
+	// in code it is the name of that limit, and need not exist.
 	Policy string `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`
 	// The key, as arbitrary bytes, for a policy with exactly one key attribute. An empty key is
 	// valid. If absent, the key is taken from the attributes.
@@ -235,7 +235,7 @@ type CheckRequest struct {
 	Cost *int64 `protobuf:"varint,4,opt,name=cost,proto3,oneof" json:"cost,omitempty"`
 	// Costs by unit, for limits that count something other than requests. A missing unit costs 0.
 	Costs map[string]int64 `protobuf:"bytes,5,rep,name=costs,proto3" json:"costs,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	// An inline limit. It applies instead of the policy's limits, and has its own bucket.
+	// A limit in code. A policy of its name replaces it, and an override changes it for one key.
 	Limit *Limit `protobuf:"bytes,6,opt,name=limit,proto3" json:"limit,omitempty"`
 	// Returns the decision that the owner's bucket would give, without consuming tokens. For a leased
 	// key a real check may be decided differently, because leased tokens are not in that bucket.
@@ -402,7 +402,9 @@ type Limit struct {
 	// burst is then that of the shortest.
 	Rate string `protobuf:"bytes,1,opt,name=rate,proto3" json:"rate,omitempty"`
 	// The capacity of the bucket. Absent means the rate's count; 0 blocks everything.
-	Burst         *int64 `protobuf:"varint,2,opt,name=burst,proto3,oneof" json:"burst,omitempty"`
+	Burst *int64 `protobuf:"varint,2,opt,name=burst,proto3,oneof" json:"burst,omitempty"`
+	// A calendar quota in UTC, such as "1000/month". With it, the rate is optional.
+	Quota         string `protobuf:"bytes,3,opt,name=quota,proto3" json:"quota,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -449,6 +451,13 @@ func (x *Limit) GetBurst() int64 {
 		return *x.Burst
 	}
 	return 0
+}
+
+func (x *Limit) GetQuota() string {
+	if x != nil {
+		return x.Quota
+	}
+	return ""
 }
 
 // Decision is the result of a check. Its numbers describe the limit that denied the request, or
@@ -1434,7 +1443,10 @@ type KeyLimits struct {
 	Key   *LimitsKey             `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
 	// JSON or YAML: {"tier": NAME}, {"limits": [...]} as in a policy, or {"unlimited": true}. Empty
 	// removes the override. With "keep_others": true, a list changes only the limits that it names.
-	Limits        string `protobuf:"bytes,2,opt,name=limits,proto3" json:"limits,omitempty"`
+	// A limit in code takes {"rate": "50/s"}, {"quota": "5000/month"} or {"unlimited": true}.
+	Limits string `protobuf:"bytes,2,opt,name=limits,proto3" json:"limits,omitempty"`
+	// Accepts a name that is no policy, and that no node has seen as a limit in code.
+	Force         bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1481,6 +1493,13 @@ func (x *KeyLimits) GetLimits() string {
 		return x.Limits
 	}
 	return ""
+}
+
+func (x *KeyLimits) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 type SetLimitsRequest struct {
@@ -3620,10 +3639,11 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\x06\n" +
 	"\x04_keyB\a\n" +
-	"\x05_costJ\x04\b\a\x10\b\"@\n" +
+	"\x05_costJ\x04\b\a\x10\b\"V\n" +
 	"\x05Limit\x12\x12\n" +
 	"\x04rate\x18\x01 \x01(\tR\x04rate\x12\x19\n" +
-	"\x05burst\x18\x02 \x01(\x03H\x00R\x05burst\x88\x01\x01B\b\n" +
+	"\x05burst\x18\x02 \x01(\x03H\x00R\x05burst\x88\x01\x01\x12\x14\n" +
+	"\x05quota\x18\x03 \x01(\tR\x05quotaB\b\n" +
 	"\x06_burst\"\x80\a\n" +
 	"\bDecision\x12\x18\n" +
 	"\aallowed\x18\x01 \x01(\bR\aallowed\x12\x14\n" +
@@ -3708,10 +3728,11 @@ const file_drosselv1_drossel_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\"9\n" +
 	"\tLimitsKey\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x14\n" +
-	"\x05parts\x18\x02 \x03(\fR\x05parts\"L\n" +
+	"\x05parts\x18\x02 \x03(\fR\x05parts\"b\n" +
 	"\tKeyLimits\x12'\n" +
 	"\x03key\x18\x01 \x01(\v2\x15.drossel.v1.LimitsKeyR\x03key\x12\x16\n" +
-	"\x06limits\x18\x02 \x01(\tR\x06limits\"=\n" +
+	"\x06limits\x18\x02 \x01(\tR\x06limits\x12\x14\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"=\n" +
 	"\x10SetLimitsRequest\x12)\n" +
 	"\x04keys\x18\x01 \x03(\v2\x15.drossel.v1.KeyLimitsR\x04keys\"D\n" +
 	"\x11SetLimitsResponse\x12/\n" +

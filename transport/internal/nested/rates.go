@@ -23,8 +23,8 @@ func (a *Admission) HasChargedRate(req *policy.Request) bool {
 }
 
 // classesOf returns a bit for the period class of each window.
-func classesOf(shortest *bucket.Limit, longer []bucket.Limit) uint32 {
-	classes := uint32(1) << policy.PeriodClass(*shortest)
+func classesOf(shortest *bucket.Limit, longer []bucket.Limit) uint64 {
+	classes := uint64(1) << policy.PeriodClass(*shortest)
 	for _, l := range longer {
 		classes |= 1 << policy.PeriodClass(l)
 	}

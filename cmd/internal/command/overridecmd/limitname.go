@@ -136,7 +136,8 @@ func (k overrideSpec) withName(policyName string, limits keyLimits, namer *limit
 	}
 	p, err := namer.policy(policyName)
 	switch {
-	case p == nil && k.isPatch(): // the node accepts a patch only with a name
+	case p == nil && k.isPatch():
+		k.isInCode = true
 		return k, err
 	case p == nil:
 	case k.quota != "":

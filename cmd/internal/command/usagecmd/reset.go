@@ -47,10 +47,6 @@ Exit codes: 0 the usage was cleared, 1 the key had none or the input is invalid,
 			var res policy.ResetResult
 			c := remote.Client{Addr: addr}
 			err = c.AskWithin(cmd.Context(), remote.SlowTimeout, http.MethodPost, "/v1/reset", in, &res)
-			if isInlineName(cmd.Context(), c, err, args) {
-				in.Inline = true
-				err = c.AskWithin(cmd.Context(), remote.SlowTimeout, http.MethodPost, "/v1/reset", in, &res)
-			}
 			if err != nil {
 				return err
 			}
@@ -81,7 +77,7 @@ Exit codes: 0 the usage was cleared, 1 the key had none or the input is invalid,
 	flags := cmd.Flags()
 	flags.StringVar(&name, "name", "", "reset only the `LIMIT` with this name (default: all)")
 	flags.StringArrayVar(&attributes, "attr", nil, "request attribute, as `NAME=VALUE`; may be repeated")
-	flags.BoolVar(&inline, "inline", false, "the key's checks carry their own limit, so POLICY need not exist")
+	flags.BoolVar(&inline, "inline", false, "reset a limit in code even if no node has seen its name")
 	remote.AddChangeFlags(cmd, &addr)
 	return cmd
 }
@@ -99,13 +95,4 @@ func hasSpentCredits(ctx context.Context, c remote.Client, args, attributes []st
 		used, _ := l.Used.Float64()
 		return l.Credits != nil && used > 0
 	})
-}
-
-// isInlineName reports whether a reset has failed with err because args name a rate in code, and no policy.
-func isInlineName(ctx context.Context, c remote.Client, err error, args []string) bool {
-	if reason := remote.Reason(err); reason != "unknown_policy" && reason != "no_policies" {
-		return false
-	}
-	query := url.Values{"policy": args[:1], "key": args[1:]}
-	return c.Ask(ctx, http.MethodGet, "/v1/usage?"+query.Encode(), nil, new(struct{})) == nil
 }

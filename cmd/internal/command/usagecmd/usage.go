@@ -47,6 +47,9 @@ drossel meter verify instead.`,
 				return json.NewEncoder(cmd.OutOrStdout()).Encode(u)
 			}
 			err := PrintUsage(output.TableWriter(cmd), u)
+			if u.Source != "" {
+				fmt.Fprintln(cmd.OutOrStdout(), "limits from:", output.Printable(u.Source))
+			}
 			if !u.OverrideExpiresAt.IsZero() {
 				fmt.Fprintf(cmd.OutOrStdout(), "note: the key has a temporary override until %s UTC\n",
 					u.OverrideExpiresAt.UTC().Format(time.DateTime))

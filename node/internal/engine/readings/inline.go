@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -21,6 +22,8 @@ var inlineCall = cluster.Call[inlineQuery, inlineReply]{Method: cluster.ReadInli
 type inlineQuery struct {
 	Name string
 	IDs  []bucket.ID
+	// Names asks for the windows of further names.
+	Names []string `json:",omitempty"`
 }
 
 type inlineReply struct {
@@ -29,14 +32,17 @@ type inlineReply struct {
 	Recent  *bucket.Limit
 	Longer  []bucket.Limit `json:",omitempty"` // further windows of Recent
 	Busy    bool           // allowances are being recalled
+	// Windows has those of a recent check, for each of Names that the node has seen.
+	Windows map[string][]bucket.Limit `json:",omitempty"`
 }
 
 // An InlineBucket is the usage of a key under the inline limit that it was last checked against.
 type InlineBucket struct {
 	Limit bucket.Limit
 	bucket.Reading
-	// Window is its period, if it is one of several. That of Limit is reduced together with the count.
-	Window time.Duration `json:"-"`
+	// Window is the limit as the code states it, if a recent check had one of this period. Limit may be that of
+	// an override, and its period is reduced together with the count.
+	Window *bucket.Limit `json:"-"`
 	class  int
 }
 
@@ -66,11 +72,29 @@ func NewInline(cl *cluster.Cluster, o *owner.Owner, names *rules.InlineNames) *I
 	return in
 }
 
+// Windows returns those of a recent check, for each of the names that some node has seen as a limit in code. Where
+// nodes differ, as during a deployment, it prefers more windows.
+func (in *Inline) Windows(ctx context.Context, names ...string) map[string][]bucket.Limit {
+	if len(names) == 0 {
+		return nil
+	}
+	all := make(map[string][]bucket.Limit)
+	replies, _ := inlineCall.Gather(ctx, in.local.cl, inlineQuery{Names: names}) // the names of other nodes stay unknown
+	for _, node := range slices.Sorted(maps.Keys(replies)) {
+		for name, windows := range replies[node].Windows {
+			if len(windows) > len(all[name]) {
+				all[name] = windows
+			}
+		}
+	}
+	return all
+}
+
 // Read returns the usage of a key, given the hash of its policy.AppendInlineKey.
 func (in *Inline) Read(ctx context.Context, name string, id bucket.ID) (report InlineReport) {
 	const recallTimeout, retryInterval = 2 * time.Second, 50 * time.Millisecond
 	cl := in.local.cl
-	q := inlineQuery{name, append(rules.OtherInlineBuckets(id), id)}
+	q := inlineQuery{Name: name, IDs: append(rules.OtherInlineBuckets(id), id)}
 	read := make(map[int]bool)
 	for until := cl.Elapsed() + recallTimeout; cl.Elapsed() < until; {
 		replies, _ := inlineCall.Gather(ctx, cl, q) // a failure leaves buckets unread
@@ -99,17 +123,22 @@ func (in *Inline) Read(ctx context.Context, name string, id bucket.ID) (report I
 	return report
 }
 
-// matchWindows sets the Window of the buckets of a recent limit with several windows. It adds the unused ones,
-// because a short window has usually expired by the time that somebody looks.
-func (r *InlineReport) matchWindows() {
-	if len(r.Longer) == 0 {
-		return
+// Windows returns those of a recent check, or nil.
+func (r *InlineReport) Windows() []bucket.Limit {
+	if r.Recent == nil {
+		return nil
 	}
-	for _, l := range append([]bucket.Limit{*r.Recent}, r.Longer...) {
+	return append([]bucket.Limit{*r.Recent}, r.Longer...)
+}
+
+// matchWindows sets the Window of the buckets of a recent limit. If that has several windows, it adds the unused
+// ones, because a short window has usually expired by the time that somebody looks.
+func (r *InlineReport) matchWindows() {
+	for _, l := range r.Windows() {
 		if i := slices.IndexFunc(r.Buckets, func(b InlineBucket) bool { return b.class == policy.PeriodClass(l) }); i >= 0 {
-			r.Buckets[i].Window = l.Per
-		} else if !r.Incomplete {
-			r.Buckets = append(r.Buckets, InlineBucket{Limit: l, Window: l.Per, class: policy.PeriodClass(l)})
+			r.Buckets[i].Window = &l
+		} else if !r.Incomplete && len(r.Longer) > 0 {
+			r.Buckets = append(r.Buckets, InlineBucket{Limit: l, Window: &l, class: policy.PeriodClass(l)})
 		}
 	}
 }
@@ -120,6 +149,14 @@ func (in *Inline) serve(_ protocol.Hello, q inlineQuery) (inlineReply, error) {
 		recent, _ := n.Recent()
 		reply.Recent = &recent[0]
 		reply.Longer = recent[1:]
+	}
+	for _, name := range q.Names {
+		if n := in.names.All()[name]; n != nil {
+			if reply.Windows == nil {
+				reply.Windows = make(map[string][]bucket.Limit)
+			}
+			reply.Windows[name], _ = n.Recent()
+		}
 	}
 	for i, id := range q.IDs {
 		b, err := in.readOwned(id)

@@ -17,6 +17,8 @@ import (
 type inlinePlans struct {
 	sets   [1 << inlineSetBits][2]atomic.Pointer[Plan]
 	misses atomic.Uint64
+
+	overrides inlineOverrides
 }
 
 const (
@@ -31,6 +33,7 @@ type inlineForm struct {
 	limit         bucket.Limit
 	noWait, after bool
 	isWindow      bool // one of several
+	isOnly        bool // the only rate, or the only quota
 }
 
 // Inline returns the plan of a request that carries its own limit. The request may name a policy
@@ -38,6 +41,7 @@ type inlineForm struct {
 func (b *Builder) Inline(set *Set, req *policy.Request) (*Plan, error) {
 	form := inlineForm{limit: *req.Limit, noWait: req.NoWait, after: req.Phase == policy.Completion && req.IsTake()}
 	form.isWindow = len(req.Longer) > 0
+	form.isOnly = !form.isWindow || policy.IsQuotaInCode(req.Limit) || policy.IsQuotaInCode(&req.Longer[0])
 	hash := quickhash.Of(req.Policy) + uint64(req.Limit.Count) + uint64(req.Limit.Per)
 	ways := &set.inline.sets[hash*0x9e3779b97f4a7c15>>(64-inlineSetBits)]
 	for i := range ways {
@@ -45,7 +49,7 @@ func (b *Builder) Inline(set *Set, req *policy.Request) (*Plan, error) {
 			return p, nil
 		}
 	}
-	p, err := b.compileInline(set, req)
+	p, err := b.compileInline(set, req, form)
 	if err == nil && !p.Unstored && set.inline.misses.Add(1)%keepOneIn == 0 {
 		p.keep(form)
 		ways[1].Store(ways[0].Swap(p))

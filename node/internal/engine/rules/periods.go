@@ -11,7 +11,7 @@ import (
 // A key has one inline bucket for each period, or a limit per second would refill a limit per hour.
 // A reset has to name all of them, so periods are grouped by policy.PeriodClass.
 
-const periodClasses = 30
+const periodClasses = 36
 
 // InlineBucket returns the bucket of an inline plan, given the hash of its name and key.
 func (p *Plan) InlineBucket(id bucket.ID) bucket.ID {
@@ -36,8 +36,12 @@ func OtherInlineBuckets(id bucket.ID) (all []bucket.ID) {
 	return all
 }
 
-// WindowName returns the name of one of several windows in decisions and headers.
-func WindowName(period time.Duration) string {
+// WindowName returns the name of a quota, or of one of several windows, in decisions and headers.
+func WindowName(l *bucket.Limit) string {
+	if policy.IsQuotaInCode(l) {
+		return inlineLimitName + "-" + l.Calendar.String()
+	}
+	period := l.Per
 	lengths := [...]time.Duration{24 * time.Hour, time.Hour, time.Minute, time.Second, time.Millisecond, time.Microsecond, 1}
 	units := [...]string{"d", "h", "min", "s", "ms", "us", "ns"}
 	i := 0

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -121,6 +122,8 @@ func subjectsOf(change string, merge Merge) (all []subject) {
 	var fields struct {
 		Tier      any
 		Unlimited any
+		Rate      string
+		Quota     string
 		Limits    []struct{ Name any }
 	}
 	settled, err := merge("", change) // turns a map of limits into a list with names
@@ -132,6 +135,12 @@ func subjectsOf(change string, merge Merge) (all []subject) {
 	}
 	if fields.Unlimited != nil {
 		all = append(all, subject{field: "unlimited"})
+	}
+	if _, period, isSet := strings.Cut(fields.Rate, "/"); isSet {
+		all = append(all, subject{field: "rate", limit: period})
+	}
+	if fields.Quota != "" {
+		all = append(all, subject{field: "quota"})
 	}
 	for _, l := range fields.Limits {
 		all = append(all, subject{limit: fmt.Sprint(l.Name)})
