@@ -54,7 +54,7 @@ The manual is cmd/drossel/docs/README.md, in the source, in the release archive,
 below /usr/share/doc/drossel.`,
 		Example: `  drossel demo                           # watch three nodes survive a crash
   drossel serve                          # run a single node on loopback
-  drossel check api ann --limit 3/min    # check a request against an inline limit
+  drossel check api ann --limit 3/min    # check a request against a limit in code
   drossel policy init --for api          # create a policy file`,
 		Version: versions.Line(),
 	}

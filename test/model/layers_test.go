@@ -19,8 +19,6 @@ type changeLayers struct {
 	Gap   time.Duration
 	// HasQuota adds a quota to the rate.
 	HasQuota bool
-	// HasCrowd makes most requests those of new keys, for which nodes get standing allowances.
-	HasCrowd bool
 	// Local counts the requests that were admitted without a message.
 	Local *int
 }
@@ -45,13 +43,8 @@ func (s changeLayers) run(r *runner) {
 		for i := 0; i < steps && r.active(); i++ {
 			key := []string{"ann", "ann", "bob"}[l.random.IntN(3)]
 			l.change(key, i == takeover)
-			requests := 1 + l.random.Int64N(s.Scale/2)
-			for j := 0; s.HasCrowd && j < 120; j++ {
-				l.spend(fmt.Sprint("visitor", i, "-", j), 1)
-				requests = 3
-			}
 			l.block(fmt.Sprint("blocked", i))
-			l.spend(key, requests)
+			l.spend(key, 1+l.random.Int64N(s.Scale/2))
 			time.Sleep(3 * time.Second) // leases and allowances end
 			l.compareUsage(key)
 		}
@@ -180,7 +173,6 @@ func TestRandomLayers(t *testing.T) {
 	for name, s := range map[string]changeLayers{
 		"direct":     {Scale: 6, Gap: time.Second},
 		"allowances": {Scale: 500, Gap: 9 * time.Millisecond},
-		"standing":   {Scale: 400, Gap: 25 * time.Millisecond, HasCrowd: true},
 		"leases":     {Scale: 1000, Gap: time.Millisecond},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -199,4 +191,44 @@ func TestRandomLayers(t *testing.T) {
 			}
 		})
 	}
+}
+
+// blockInCrowd blocks new keys of a limit in code while nodes admit others at first sight.
+type blockInCrowd struct{}
+
+func (blockInCrowd) run(r *runner) {
+	rate, err := policy.ParseRate("1000/min")
+	r.fail(err)
+	check := func(via int, key string) policy.Decision {
+		d, err := r.product.via(via).Check(r.ctx, policy.Request{Policy: layerName, Key: key, Limit: &rate})
+		r.fail(err)
+		return d
+	}
+	r.product.clock.during(func() {
+		atFirstSight := 0
+		for i := range 900 {
+			if check(i, fmt.Sprint("visitor", i)).DecidedBy == policy.Lease {
+				atFirstSight++
+			}
+			time.Sleep(25 * time.Millisecond)
+			if atFirstSight == 0 || i%20 != 0 {
+				continue
+			}
+			blocked := policy.KeyLimits{Policy: layerName, Key: fmt.Sprint("blocked", i), Text: `{"rate": "0/s"}`}
+			r.fail(r.product.via(i).limiter.(*node.Node).SetLimits(r.ctx, []policy.KeyLimits{blocked})[0].Err)
+			for via := range 3 {
+				if d := check(via, blocked.Key); d.Allowed {
+					r.fail(fmt.Errorf("%s at node %d: got %s", blocked.Key, via, describe(d)))
+				}
+			}
+		}
+		if atFirstSight < 100 {
+			r.fail(fmt.Errorf("only %d new keys were admitted without a message", atFirstSight))
+		}
+	})
+	r.model.now = r.product.clock.time()
+}
+
+func TestOverrideInCodeAppliesToStandingAllowances(t *testing.T) {
+	replay(t, on(onCluster, userPolicy(requestQuota("a", 5)), blockInCrowd{}))
 }

@@ -48,7 +48,7 @@ func Deny(ds ...policy.Decision) Denial {
 		}
 	}
 	for _, d := range denied {
-		name := limitName(d)
+		name := policy.ShownLimitName(d.Policy, limitName(d))
 		isViolation := d.DecidedBy != policy.Timeout && d.DecidedBy != policy.Blocked && !IsUnavailable(d.Refusal)
 		if isViolation && !slices.Contains(p.ViolatedPolicies, name) {
 			p.ViolatedPolicies = append(p.ViolatedPolicies, name)

@@ -50,6 +50,9 @@ func Deny(d policy.Decision) error {
 	if d.LimitName != "" {
 		limit = "rate limit " + strconv.Quote(d.LimitName) + " of policy " + strconv.Quote(d.Policy)
 	}
+	if shown := policy.ShownLimitName(d.Policy, d.LimitName); shown != d.LimitName {
+		limit = "rate limit " + strconv.Quote(shown)
+	}
 	quota := &errdetails.QuotaFailure{Violations: []*errdetails.QuotaFailure_Violation{{
 		Subject:     "policy:" + validUTF8(d.Policy),
 		Description: limit + " is used up",

@@ -362,7 +362,11 @@ operations:
     id: setOverride
     tag: Overrides
     summary: Set the override of a key
-    parameters: [*policy, *key, *reason]
+    parameters:
+      - *policy
+      - *key
+      - *reason
+      - {name: force, in: query, schema: {type: boolean}, description: Accepts the name of a limit in code that no node has seen.}
     body: KeyOverride
     returns: KeyResult
     errors: [400, 404, 413]
@@ -773,7 +777,7 @@ operations:
     summary: Finalize an upgrade
     description: Raises the cluster version. Returns 409 while a member is older or unreachable.
     parameters: [*reason]
-    body: Empty
+    body: FinalizeRequest
     returns: UpgradeStatus
     errors: [400, 409, 413, 415]
   POST /v1/backup:

@@ -111,11 +111,11 @@ written:
         description: Set if API keys are required. A regular expression that matches "POLICY METHOD PATH" of the requests that need none.
   InlineLimit:
     type: object
-    description: A limit that applies instead of a policy's. `policy` is then only a namespace for the key.
+    description: A limit in code, with a rate, a quota or both. `policy` is its name. A policy of that name replaces it.
     additionalProperties: false
-    required: [rate]
     properties:
       rate: {type: string, examples: [10/min, 17/3s sliding]}
+      quota: {type: string, description: A calendar quota in UTC., examples: [1000/month]}
       burst: {type: integer, format: int64, description: The bucket size. The default is the count of the rate.}
   DecidedBy:
     type: string
@@ -286,6 +286,11 @@ written:
     properties:
       number: {type: integer, format: int64, minimum: 0, description: The revision. The default is the previous one.}
       force: *force
+  FinalizeRequest:
+    type: object
+    additionalProperties: false
+    properties:
+      force: {type: boolean, description: Lets policies replace the limits in code that have their names.}
   PolicyHistory:
     type: object
     required: [node, editions]
@@ -302,6 +307,8 @@ written:
     properties:
       tier: {type: string, description: A tier of the policy.}
       limits: {type: [array, object], items: {}, description: A list or map of limits in the policy language.}
+      rate: {type: string, description: "Changes the rate of its period, or else the only rate. It can be combined only with `quota`."}
+      quota: {type: string, description: "Changes the only quota. A limit in code takes only this, `rate` and `unlimited`."}
       unlimited: {type: boolean, description: Apply no limit.}
       keep_others:
         type: boolean
@@ -356,6 +363,7 @@ written:
       parts: {$ref: ~KeyParts}
       limits: {anyOf: [{$ref: ~KeyOverride}, {type: "null"}], description: "`null` removes the override."}
       expires_at: {type: string, description: The same as `expires_at` in `limits`.}
+      force: {type: boolean, description: Accepts the name of a limit in code that no node has seen.}
   OverridesResponse:
     type: object
     required: [results]
@@ -965,6 +973,7 @@ derived:
   overview.KeyUsage:
     about: The usage of one key.
     fields:
+      source: Says in words whether the code, a policy or an override decides. Only for the name of a limit in code.
       shadow_limits: The limits in shadow mode, which count but never deny.
       assumptions: What was assumed because the query has no value for an attribute.
       warnings: Top-ups under a former name of the credit limit, with the command that moves them.
@@ -1135,6 +1144,7 @@ derived:
       changed: This call finalized the upgrade.
       kept: *kept
       pending: The features that are off until the upgrade is finalized.
+      replacing: The policies that will replace the limit in code of their name once it is finalized.
   overview.UpgradeMember:
     about: The cluster version of one member.
     fields: {version: *version, latest: *latest, error: *noReply}

@@ -39,7 +39,7 @@ is invalid, such as for an unknown policy.`,
   drossel check api ann --cost 0                         # list all limits, and consume nothing
   drossel check api ann --wait                           # queue, if the policy has max_wait
   drossel check --attr user=ann --attr route=/v1/chat    # use all matching policies
-  drossel check jobs nightly --limit 10/min --burst 5    # use an inline limit
+  drossel check jobs nightly --limit 10/min --burst 5    # check a limit in code
   drossel check llm acme --costs input_tokens=800,output_tokens=90`,
 		Args:        cobra.MaximumNArgs(2),
 		Annotations: map[string]string{cli.ExitIsDecision: ""},
@@ -93,7 +93,7 @@ is invalid, such as for an unknown policy.`,
 	flags.Int64Var(&cost, "cost", 1, "`COUNT` of tokens to consume from limits that count requests; 0 only peeks")
 	flags.StringSliceVar(&costs, "costs", nil, "costs for limits that count other units, as `UNIT=COUNT,...`")
 	flags.StringArrayVar(&attrs, "attr", nil, "request attribute, as `NAME=VALUE`; may be repeated")
-	flags.StringVar(&limit, "limit", "", "inline `RATE` to use instead of the policy's limits, such as 10/min")
+	flags.StringVar(&limit, "limit", "", "`RATE` of a limit in code, such as 10/min; a policy of that name replaces it")
 	flags.StringVar(&burst, "burst", "", "burst `COUNT` for --limit (default: the count of the rate)")
 	flags.StringVar(&requestID, "request-id", "", "idempotency `KEY`: repeated checks with it are charged once")
 	flags.Bool("json", false, "print the decision as JSON")
@@ -188,7 +188,7 @@ func (d *decision) print(out io.Writer, asJSON bool) error {
 		return err
 	}
 	_, err := fmt.Fprintf(out, "%s: %d of %d left by limit %s%s, full in %s, decided by %s at %s%s\n",
-		verdict, d.Remaining, d.Limit, d.LimitName, when, output.FormatWait(time.Duration(d.ResetAfter)), by, d.Node, why)
+		verdict, d.Remaining, d.Limit, policy.ShownLimitName(d.Policy, d.LimitName), when, output.FormatWait(time.Duration(d.ResetAfter)), by, d.Node, why)
 	return err
 }
 

@@ -141,9 +141,9 @@ func (p *Plan) pacesOutgoingCalls() bool {
 	if !p.Inline {
 		return p.Pausable
 	}
-	switch l := &p.Limits[0]; l.Algorithm {
+	switch l := &p.window.form.limit; l.Algorithm {
 	case bucket.SlidingWindow:
-		isCutShort := l.Per+time.Microsecond == firstClassEnd<<policy.PeriodClass(l.Limit)
+		isCutShort := l.Per+time.Microsecond == firstClassEnd<<policy.PeriodClass(*l)
 		return hasMargin(l.Per, windowMargin) || isCutShort
 	case bucket.Pacer:
 		return hasMargin(l.Per, turnMargin)

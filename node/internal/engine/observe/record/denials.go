@@ -347,10 +347,7 @@ func (r *Denials) log(d *denials.Denial, id policy.DenialID) {
 	if last := r.logged.Load(); now-last < 60 || !r.logged.CompareAndSwap(last, now) {
 		return
 	}
-	attrs := []any{"id", id.String(), "limit", d.Decision.LimitName}
-	if d.Inline {
-		attrs = append(attrs, "name", d.Policy)
-	}
+	attrs := []any{"id", id.String(), "limit", policy.ShownLimitName(d.Policy, d.Decision.LimitName)}
 	r.cl.Log.Info("requests are being denied; run drossel why ID to explain this one", attrs...)
 }
 

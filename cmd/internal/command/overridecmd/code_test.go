@@ -1,0 +1,51 @@
+package overridecmd
+
+import (
+	"testing"
+
+	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
+)
+
+func TestOverridesOfLimitsInCode(t *testing.T) {
+	run := drossel.LiveNode(t, tieredPolicies)
+	const check = "check exports ann --limit 1/h;100/d"
+	run("override set exports ann --rate 3/h", 1, "no node has seen", "--force")
+	run(check, 0)
+	run(check, 1, "exports-1h")
+	run("why --latest ann", 0, "the limit in code", "drossel override set --rate 2/h exports ann")
+
+	for flags, want := range map[string]string{
+		"--rate 3/min": "one of 1/h; 100/d", "--quota 5/month": "0 quotas", "--tier gold": "write a policy",
+		"--rate 3/h --burst 9": "write a policy", "--rate 3/month": "calendar",
+	} {
+		run("override set exports ann "+flags, 1, want)
+	}
+	run("override set exports ann --rate 3/h", 0, "before: exports-1h: 1/h", "after:  exports-1h: 3/h")
+	run(check, 0, "1 of 3 left")
+	run("override set exports ann --rate 2/d --until 2200-01-31", 0)
+	run(check, 1, "exports-1d")
+	run("usage exports ann", 0, "an override of the limit in code", "temporary override until 2200-01-31")
+	run("override get exports ann", 0, `"rate":"3/h; 2/d","then":{"rate":"3/h"}`)
+	run("override list", 0, "exports", "3/h; 2/d")
+	run("override rm exports ann --temporary", 0, "removed")
+	run(check, 0)
+	run(check, 1)
+	run("reset exports ann", 0)
+	run(check, 0, "2 of 3 left")
+
+	run("override set exports ann --unlimited", 0, "after:  unlimited")
+	run(check+" --cost 500", 0)
+	run("override set exports ann --rate 0/s", 0)
+	run(check, 1)
+	run("override rm exports ann", 0, "removed")
+	run("override rm exports ann", 0, "nothing changed")
+	run(check, 1, "of 1 left")
+
+	commandtest.WriteFile(t, "o.csv", "key,rate\nbob,7/h\n")
+	run("override import o.csv --policy exports", 0, "1 set")
+	run("check exports bob --limit 1/h", 0, "6 of 7 left")
+	run("override set later ann --rate 0/s --force", 0)
+	run("check later ann --limit 5/s", 1)
+	run("forget-key later ann --yes", 0)
+	run("check later ann --limit 5/s", 0)
+}
