@@ -107,15 +107,17 @@ class Link {
     this.#usedAt = now;
     let pending: Pending;
     let maybeSent = true;
-    let stale = false;
+    let isTransient = false;
     const reply = new Promise<Reply>((resolve, reject) => {
       const onError = (error: NodeJS.ErrnoException) => {
         const wasClosed = (error.code === "ECONNRESET" || error.code === "EPIPE") && !pending.hasRead;
         // A listener that closes resets the connections that it has not accepted. A node that dies after
         // reading the request causes an end of file instead, which has no syscall.
         const wasNotAccepted = wasClosed && idleMs === undefined && !this.#secure && error.syscall !== undefined;
-        stale = wasClosed && (idleMs ?? 0) >= DRAINED_AFTER_MS;
+        const stale = wasClosed && (idleMs ?? 0) >= DRAINED_AFTER_MS;
         maybeSent = this.#isConnected && !wasNotAccepted && !(decides && stale);
+        // The lookup may have lacked a file descriptor that is free again, so that causeOf finds nothing wrong.
+        isTransient = stale || error.code === "ENOTFOUND";
         if (idleMs !== undefined) { // whatever has dropped it has probably dropped the older ones too
           this.#pool.closeIdle();
         }
@@ -128,7 +130,7 @@ class Link {
       reply,
       abort: (reason) => this.#pending === pending && this.#fail(reason),
       maybeSent: () => maybeSent,
-      wasStale: () => stale,
+      isTransient: () => isTransient,
     };
   }
 

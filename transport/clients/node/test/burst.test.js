@@ -50,16 +50,32 @@ test("a backlog does not wait for a node that has failed meanwhile", async (t) =
 
 test("a process without free file descriptors denies", async (t) => {
   const node = await mockNode(t, allow);
+  // A thread of the runtime may close a file after the loop. The node then decides, and the program starts over.
   const program = `
     const drossel = new (require("drossel").Drossel)({ urls: process.argv[1], onError() {} });
     const { stdout } = process;
-    try { for (;;) fs.openSync("package.json"); } catch {}
-    drossel.check("api").then(({ allowed, refusal }) => stdout.write(allowed + " " + refusal));`;
+    (async function check() {
+      try { for (;;) fs.openSync("package.json"); } catch {}
+      const { allowed, degraded, refusal } = await drossel.check("api");
+      return allowed && !degraded ? drossel.close().then(check) : stdout.write(allowed + " " + refusal);
+    })();`;
   const script = 'ulimit -n 64 && exec node --no-experimental-require-module -e "$0" "$1"'; // which also loads dist/cjs
+  const env = { PATH: process.env.PATH }; // with NODE_EXTRA_CA_CERTS, a thread reads that file during the loop
   await Promise.all([node.url, node.url.replace("127.0.0.1", "localhost")].map(async (url) => {
-    const { stdout } = await promisify(execFile)("sh", ["-c", script, program, url]);
+    const { stdout } = await promisify(execFile)("sh", ["-c", script, program, url], { env });
     assert.equal(stdout, "false client_overloaded", url);
   }));
+});
+
+test("repeats a lookup that may have lacked a file descriptor", async (t) => {
+  const node = await mockNode(t, allow);
+  const notFound = Object.assign(new Error("not found"), { code: "ENOTFOUND", syscall: "getaddrinfo" });
+  let failures = 2; // the lookup of all addresses, and that of the first connection
+  t.mock.method(dns, "lookup", (_, __, done) => {
+    process.nextTick(done, failures-- > 0 ? notFound : null, [{ address: "127.0.0.1", family: 4 }]);
+  });
+  const { degraded } = await client({ url: node.url.replace("127.0.0.1", "localhost") }).check("api");
+  assert.deepEqual([degraded, node.calls.length], [false, 1]);
 });
 
 test("fails over between the addresses of a name", { skip: process.platform !== "linux" }, async (t) => {

@@ -211,7 +211,7 @@ test("a call that breaks off may have been applied", async (t) => {
   for (const [response, message] of [["", "socket hang up"], [EMPTY.slice(0, -1), "aborted"]]) {
     const exchange = (await serve(t, (socket) => socket.end(response))).transport.send(CHECK);
     await assert.rejects(exchange.reply, { message, code: "ECONNRESET" });
-    assert.deepEqual([exchange.maybeSent(), exchange.wasStale()], [true, false]);
+    assert.deepEqual([exchange.maybeSent(), exchange.isTransient()], [true, false]);
   }
 });
 
@@ -223,7 +223,7 @@ test("a check may be repeated if its idle connection was dropped", async (t) => 
   now = 400;
   const exchange = transport.send(CHECK);
   await assert.rejects(exchange.reply);
-  assert.deepEqual([exchange.maybeSent(), exchange.wasStale()], [false, true]);
+  assert.deepEqual([exchange.maybeSent(), exchange.isTransient()], [false, true]);
 });
 
 test("a late abort spares the next call on the connection", async (t) => {

@@ -18,7 +18,7 @@ from conftest import ALLOWED, DROP, PATIENCE, RESERVED, STALL, error
 from flask import Response
 from werkzeug.test import Client
 
-from drossel import AsyncDrossel, Decision, Drossel, DrosselError, HttpResponse, _cluster, _nodes, wsgi
+from drossel import AsyncDrossel, Decision, Drossel, DrosselError, HttpResponse, _cluster, _nodes, _runtime, wsgi
 from drossel._batch import MAX_BATCHES
 from drossel._runtime import Tasks
 from drossel._slots import Slots
@@ -69,6 +69,27 @@ def test_running_out_of_files_does_not_fail_open(node, monkeypatch):
         patch.setattr(socket, "socket", exhausted)
         assert client.check("api").refusal == "client_overloaded"
         assert Client(wsgi.Limit(Response(), client)).get().status_code == 503
+
+
+@pytest.mark.parametrize("stays_exhausted", [False, True])
+def test_a_lookup_without_a_free_file_does_not_fail_open(node, monkeypatch, stays_exhausted):
+    def exhausted(*_):
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    def fail_once(*_, **__):
+        monkeypatch.setattr(socket, "getaddrinfo", lambda _, port, **how: look_up("127.0.0.1", port, **how))
+        if stays_exhausted:
+            monkeypatch.setattr(socket, "socket", exhausted)
+        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+
+    look_up = socket.getaddrinfo
+    url = node.url.replace("127.0.0.1", "localhost")
+    monkeypatch.setattr(socket, "getaddrinfo", fail_once)
+    if stays_exhausted:
+        with pytest.raises(OSError, match="Too many open files"):
+            _runtime.run(_nodes.Endpoint(url).resolve(_runtime.Threads(), PATIENCE))
+    else:
+        assert not Drossel(url, timeout=PATIENCE).check("api").degraded
 
 
 def test_each_check_of_a_batch_has_its_own_result(node):

@@ -107,8 +107,12 @@ class Endpoint:
 
     def _look_up(self) -> None:
         try:
-            socket.socket().close()  # without a free file, a resolver may report that the name does not exist
-            found = socket.getaddrinfo(self.host, self._port, type=socket.SOCK_STREAM)
+            try:
+                found = socket.getaddrinfo(self.host, self._port, type=socket.SOCK_STREAM)
+            except socket.gaierror:
+                # Without a free file, a resolver may report that the name does not exist. One may be free by now.
+                socket.socket().close()
+                found = socket.getaddrinfo(self.host, self._port, type=socket.SOCK_STREAM)
         except OSError as error:
             self._lookup_error = error
             return
