@@ -42,6 +42,10 @@ var errWaitTooLong = fmt.Errorf("the rate limit would delay the request past its
 // blindRetry is the delay after a denial that has no retry time.
 const blindRetry = 100 * time.Millisecond
 
+// recheckInterval is the longest sleep between two checks of a waiting caller. Meanwhile the limit may have
+// been raised, reset or turned off.
+const recheckInterval = 2 * time.Second
+
 // waiters queues the callers of WaitN by key. Only the head of a queue repeats its check, so the number of
 // checks grows with the rate, and not with the number of callers.
 type waiters struct {
@@ -104,7 +108,7 @@ func (w *waiters) wait(ctx context.Context, backend middleware.Checker, req Requ
 	if isTooLate(ctx, turn) {
 		return errWaitTooLong
 	}
-	due := time.Now().Add(d.RetryAfter)
+	deniedAt, delay := time.Now(), d.RetryAfter
 	select {
 	case q.head <- struct{}{}:
 		defer func() { <-q.head }()
@@ -112,14 +116,17 @@ func (w *waiters) wait(ctx context.Context, backend middleware.Checker, req Requ
 		return ctx.Err()
 	}
 	for !d.Allowed {
-		if err := w.sleepUntil(ctx, due); err != nil {
+		if isTooLate(ctx, deniedAt.Add(delay)) {
+			return errWaitTooLong
+		}
+		if err := w.sleepUntil(ctx, deniedAt.Add(min(delay, recheckInterval))); err != nil {
 			return err
 		}
 		if d, err = w.try(ctx, backend, req); err != nil {
 			return err
 		}
 		w.update(q, &req, &d)
-		due = time.Now().Add(cmp.Or(d.RetryAfter, blindRetry))
+		deniedAt, delay = time.Now(), cmp.Or(d.RetryAfter, blindRetry)
 	}
 	return nil
 }

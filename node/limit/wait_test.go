@@ -76,6 +76,27 @@ func TestWaitGivesUp(t *testing.T) {
 	})
 }
 
+func TestWaitEndsWhenLimitsAreOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := open(t, limit.Config{Rate: "1/d"})
+		var wg sync.WaitGroup
+		for range 5 {
+			wg.Go(func() {
+				if err := l.Wait(t.Context(), "ann"); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		time.Sleep(time.Minute + time.Second)
+		must(l.Node().TurnLimitsOff(t.Context(), "", time.Time{}, ""))
+		start := time.Now()
+		wg.Wait()
+		if waited := time.Since(start); waited > 3*time.Second {
+			t.Errorf("the callers return %v after limits were turned off, want at most 3s", waited)
+		}
+	})
+}
+
 func TestWaitAtDaemon(t *testing.T) {
 	remote := startDaemon(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)

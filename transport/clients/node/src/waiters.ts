@@ -12,6 +12,9 @@ export interface WaitOptions extends CheckOptions {
   burst?: number;
 }
 
+/** The longest sleep between two checks. Meanwhile the limit may have been raised, reset or turned off. */
+const RECHECK_MS = 2000;
+
 type Check = (policy: string | undefined, options: CheckOptions) => Promise<Decision>;
 
 /** Queues the calls for each key. Only the head of a queue repeats its check. */
@@ -55,7 +58,7 @@ export class Waiters {
         if (isFinal(decision)) {
           return { ...decision, waitedMs: performance.now() - begun };
         }
-        await sleep(Math.min(decision.retryAfterMs ?? 0, ANY_WAIT_MS), call.signal);
+        await sleep(Math.min(decision.retryAfterMs ?? 0, RECHECK_MS), call.signal);
       }
     } finally {
       call.signal?.removeEventListener("abort", wake);

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { test } from "node:test";
+import { setImmediate } from "node:timers/promises";
 
 import { Drossel } from "drossel";
 import { limit } from "drossel/express";
@@ -43,6 +44,18 @@ for (const { name, steps } of cases) {
     }
   });
 }
+
+test("waiters notice that their limit was lifted", async (t) => {
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  const drossel = new Drossel({ local: true });
+  const wait = (cost) => drossel.wait("crawl", { key: "ann", rate: "2/d", cost });
+  await wait(2);
+  const waiting = Promise.all([wait(1), wait(1)]);
+  await setImmediate();
+  await drossel.reset("crawl", { key: "ann", inline: true });
+  t.mock.timers.tick(2000);
+  assert.deepEqual((await waiting).map(({ allowed }) => allowed), [true, true]);
+});
 
 test("a request ID is refused, as by a daemon", async () => {
   const check = new Drossel({ local: true }).check("api", { key: "ann", limit: { rate: "1/d" }, requestId: "job" });

@@ -86,6 +86,18 @@ def test_the_third_request_gets_429_from_a_throttle():
     assert [test.Client().get("/").status_code for _ in range(3)] == [200, 200, 429]
 
 
+def test_a_waiter_notices_that_its_limit_was_lifted(monkeypatch):
+    drossel, sleeps = Drossel(local=True), []
+
+    async def sleep(seconds):
+        sleeps.append(seconds)
+        await drossel._core.reset("crawl", {"key": "ann", "inline": True})
+
+    monkeypatch.setattr(drossel._core.runtime, "sleep", sleep)
+    assert all(drossel.wait("crawl", key="ann", rate="1/d") for _ in range(2))
+    assert sleeps == [2]
+
+
 def test_policies_need_a_daemon():
     with pytest.raises(DrosselError, match="need a daemon"):
         Drossel(local=True).check("api", key="ann")

@@ -13,6 +13,9 @@ from ._runtime import Local, Runtime
 from ._slots import Slots
 from ._windows import parse_windows
 
+_RECHECK = 2.0
+"""The longest sleep between two checks. Meanwhile the limit may have been raised, reset or turned off."""
+
 
 class WaitOptions(CheckOptions, total=False):
     rate: str | None
@@ -45,7 +48,7 @@ class Waiters:
             return replace(await self._check(call), waited=time.monotonic() - begun)
         try:
             while not _is_final(decision := await self._check(call), deadline):
-                await self._runtime.sleep(decision.retry_after or 0)
+                await self._runtime.sleep(min(decision.retry_after or 0, _RECHECK))
         finally:
             heads.release(subject)
         return replace(decision, waited=time.monotonic() - begun)
