@@ -96,14 +96,12 @@ export function validate<R>(drossel: Drossel, options: LimitOptions<R>): void {
   }
 }
 
-/** Returns the longest period of a rate in milliseconds. It throws if a node would reject the limit. */
-export function periodOf(rate: unknown, burst: number | undefined, what: string): number {
-  const windows = parseWindows(rate, what);
-  const [{ count, algorithm }] = windows;
+/** Throws if a node would reject the rate. */
+export function checkRate(rate: unknown, burst: number | undefined, what: string): void {
+  const [{ count, algorithm }] = parseWindows(rate, what);
   if (algorithm === "sliding" && burst !== undefined && burst !== Number(count)) {
     throw new TypeError(`drossel: ${what} is a sliding window, which has no burst: remove that option`);
   }
-  return Number(windows.at(-1)?.period) / 1e6;
 }
 
 function validateRate<R>(options: LimitOptions<R>): void {
@@ -117,7 +115,7 @@ function validateRate<R>(options: LimitOptions<R>): void {
   // A lesser mistake, such as an unknown unit, fails only its route, and must not keep the application from starting.
   const resemblesRate = typeof rate === "string" && /^ *\d[^/]*(\/| per ) *\w[^/]*$/.test(rate);
   if (typeof rate !== "function" && !resemblesRate) {
-    periodOf(rate, burst, "the option rate");
+    checkRate(rate, burst, "the option rate");
   }
   for (const name of ["attributes", "costs", "inFlight", "authenticate"] as const) {
     if (options[name]) {

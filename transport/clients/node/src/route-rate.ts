@@ -1,15 +1,11 @@
 // The rate in code of one middleware.
 
 import type { Drossel } from "./client.js";
-import { type LimitOptions, periodOf } from "./limit-options.js";
+import { checkRate, type LimitOptions } from "./limit-options.js";
 import { programTag } from "./program.js";
 import { nextScope, rateName } from "./rate-names.js";
 import type { CheckOptions } from "./request.js";
-import { warnOnce } from "./warnings.js";
 import { classOf, parseWindows } from "./windows.js";
-
-/** Counts of a longer period are worth keeping across a deployment. */
-const SHORT_PERIOD_MS = 60_000;
 
 export class RouteRate<R> {
   /** Tells the middleware from others with the same rate and no name. */
@@ -52,19 +48,12 @@ export class RouteRate<R> {
 
   #validate(text: string, what: string): string | undefined {
     try {
-      this.#warnIfLong(periodOf(text, this.#options.burst, `${what} at ${this.#line}`));
+      checkRate(text, this.#options.burst, `${what} at ${this.#line}`);
     } catch (error) {
       this.#drossel.report(error);
       return undefined;
     }
     return text;
-  }
-
-  #warnIfLong(periodMs: number): void {
-    if (periodMs > SHORT_PERIOD_MS && !this.#options.policy && !this.#drossel.isLocal) {
-      warnOnce(this.#drossel, `the limit at ${this.#line} has no name, so a change of the code can reset its counts or ` +
-        "give them to another route: name it with the option policy, which resets them once");
-    }
   }
 }
 

@@ -1,7 +1,6 @@
 """Rates in code, against a real daemon."""
 
 import asyncio
-import re
 from concurrent.futures import ThreadPoolExecutor
 
 import flask
@@ -25,12 +24,11 @@ def statuses(web, count, path="/a/1", **headers):
 
 
 @pytest.mark.parametrize(("routes", "kind"), ROUTES)
-def test_a_rate_function(url, routes, kind, caplog):
+def test_a_rate_function(url, routes, kind):
     errors = []
     web = routes(kind(url, timeout=PATIENCE, on_error=errors.append), rate=lambda request: request.headers.get("rate"))
     assert statuses(web, 3, rate="2/day") == [200, 200, 429]
     assert statuses(web, 2, rate="3/24h0m0s") == [200, 429]
-    assert len(re.findall(r"test_frameworks\.py:\d+ has no name", caplog.text)) == 1
     assert statuses(web, 1) + statuses(web, 1, rate="5/fortnight") == [500, 500]
     assert ["want one rate" in str(error) for error in errors] == [True, True]
 
@@ -88,16 +86,6 @@ def test_the_counterparts_of_slowapi(url):
     )
     assert statuses(web, 1) + statuses(web, 2, "/b/1") + statuses(web, 1, "/a/missing") == [200, 200, 418, 404]
     assert "RateLimit" not in web.get("/a/1", headers=ANN).headers
-
-
-def test_only_a_long_rate_without_a_name_warns(faked, caplog):
-    client, _ = faked(Drossel)
-    drossel.flask.limit(client, rate="1/min")
-    drossel.flask.limit(client, rate="1/h", policy="named")
-    assert not caplog.text
-    for rate in ("1/61s", "1/h"):
-        drossel.flask.limit(client, rate=rate)
-    assert len(re.findall(r"test_rates_in_code\.py:\d+ has no name", caplog.text)) == 1
 
 
 @pytest.mark.parametrize("rate", ["2/40ms", "2/40ms sliding", "2/40ms paced"])

@@ -63,21 +63,6 @@ test("the counterparts of express-rate-limit's options", async (t) => {
   await expect("free", 200);
 });
 
-test("a long rate without a name warns once", async (t) => {
-  const { mock } = t.mock.method(console, "warn", () => {});
-  for (const options of [{ rate: "1/min" }, { rate: "1/h", policy: "named" }]) {
-    limit(drossel, options);
-  }
-  assert.equal(mock.callCount(), 0);
-  for (const rate of ["1/61s", "1/h"]) {
-    limit(drossel, { rate });
-  }
-  const expect = await serve(t, { policy: undefined, rate: ({ query }) => query.rate });
-  await expect("rate=1/d", 200, 429);
-  await expect("rate=2/d", 200, 429);
-  assert.deepEqual(mock.calls.map((call) => /rates\.test\.js:\d+:\d+ has no name/.test(call.arguments[0])), [true, true]);
-});
-
 test("wait with a rate", async () => {
   for (const rate of ["2/40ms", "2/40ms sliding", "2/40ms paced"]) {
     const all = await Promise.all(Array.from({ length: 8 }, () => drossel.wait(rate, { key: "ann", rate })));

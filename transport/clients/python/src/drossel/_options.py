@@ -105,12 +105,11 @@ def validate(options: Options, is_async: bool) -> None:
 _parse_cached = lru_cache(maxsize=1024)(parse_windows)  # a rate function is called for each request
 
 
-def period_of(rate: object, burst: int | None, what: str = "rate") -> float:
-    """Returns the longest period of a rate in seconds. It raises ValueError if a node would reject the limit."""
+def check_rate(rate: object, burst: int | None, what: str) -> None:
+    """Raises ValueError if a node would reject the rate."""
     windows = (_parse_cached if isinstance(rate, str) else parse_windows)(rate, what)
     if windows[0].algorithm == "sliding" and burst not in (None, windows[0].amount):
         raise ValueError(f"drossel: {what} is a sliding window, which has no burst: remove that option")
-    return windows[-1].period_ns / 1e9
 
 
 def _validate_rate(given: Json) -> None:

@@ -7,11 +7,9 @@ from pathlib import Path
 from types import FrameType
 
 from ._core import Core
-from ._options import Options, period_of
+from ._options import Options, check_rate
 from ._request import InlineLimit
 from ._windows import classes_of, parse_windows
-
-_SHORT_PERIOD = 60  # counts of a longer period are worth keeping across a deployment
 
 
 class RouteRate:
@@ -19,7 +17,6 @@ class RouteRate:
         rate = options.get("rate")
         self._core = core
         self._burst = options.get("burst")
-        self._is_named = bool(options.get("policy"))
         self.label = "dynamic" if callable(rate) else rate
         self.program = _program_tag() if self.label and not core.is_local else ""  # ends the default name
         self._place = _place(f"the middleware with the rate {self.label}") if self.label else ""
@@ -29,16 +26,11 @@ class RouteRate:
     def limit_of(self, rate: str) -> InlineLimit | None:
         """Returns the limit for a rate. It reports an invalid one, and returns None."""
         try:
-            period = period_of(rate, self._burst, f"the rate of {self._place}")
+            check_rate(rate, self._burst, f"the rate of {self._place}")
         except ValueError as error:
             advice = "; to exempt a request, use the option skip"
             self._core.report(error if rate else ValueError(f"{error}{advice}"))
             return None
-        if period > _SHORT_PERIOD and not self._is_named and not self._core.is_local:
-            self._core.warn_once(
-                f"drossel: {self._place} has no name, so a change of the code can reset its counts or give them to "
-                "another route; name it with the option policy, which resets them once"
-            )
         return self._limit(rate)
 
     def _limit(self, rate: str) -> InlineLimit:
