@@ -1,9 +1,12 @@
 // The arithmetic of Go's package bucket, for rates in code. Times are in nanoseconds.
 
+import { Quota } from "./quota.js";
+
 export interface Limit {
   /** Undefined for a token bucket. */
-  algorithm: "sliding" | "paced" | undefined;
+  algorithm: "sliding" | "paced" | "quota" | undefined;
   count: bigint;
+  /** For a quota, the length of its longest window. */
   period: bigint;
   burst: bigint;
 }
@@ -46,8 +49,13 @@ export function capacityOf(limit: Limit): bigint {
   return limit.count === 0n ? 0n : maxBacklog(limit) / limit.period + 1n;
 }
 
+/** Reports whether a limit regains its tokens one by one. */
+export function refills({ algorithm }: Limit): boolean {
+  return algorithm === undefined || algorithm === "paced";
+}
+
 export function windowOf(limit: Limit): bigint {
-  return limit.algorithm === "sliding" ? limit.period : divideUp(capacityOf(limit) * limit.period, limit.count);
+  return refills(limit) ? divideUp(capacityOf(limit) * limit.period, limit.count) : limit.period;
 }
 
 /** Returns an up-to-date counter for a limit, which has the usage of `previous`. */
@@ -55,6 +63,9 @@ export function counterFor(limit: Limit, now: bigint, previous?: Counter): Count
   previous?.advance(now);
   if (previous?.adopt(limit)) {
     return previous;
+  }
+  if (limit.algorithm === "quota") {
+    return new Quota(limit, now);
   }
   const counter = limit.algorithm === "sliding" ? new SlidingWindow(limit, now) : new Bucket(limit, now);
   const used = min(previous?.used() ?? 0n, capacityOf(limit));

@@ -3,6 +3,7 @@
 import type { Drossel } from "./client.js";
 import { checkNames, checkTypes, wrong } from "./options.js";
 import type { ProxyOptions } from "./proxies.js";
+import { parseQuota } from "./rate.js";
 import type { Amounts, Attributes, HeaderStyle, Key } from "./request.js";
 import { parseWindows } from "./windows.js";
 
@@ -13,13 +14,18 @@ export interface LimitOptions<R> extends ProxyOptions {
   /** Default: all policies that match `attributes` and the request's `method`, `host`, `route` and `ip`. */
   policy?: string | Derive<R, string | undefined>;
   /**
-   * A limit such as "5/min" or "17/3s sliding", which needs no policy. `policy` then names it, and equal
-   * names share their counts. A function gives each request its own: a key keeps its usage when the count
-   * changes, and an invalid result is reported, with status 500.
+   * A limit such as "5/min" or "17/3s sliding", which needs no policy file. `policy` then names it: equal
+   * names share their counts, and a policy of that name replaces it. A function gives each request its own:
+   * a key keeps its usage when the count changes, and an invalid result is reported, with status 500.
    */
   rate?: string | Derive<R, string>;
   /** How many requests `rate` admits at once. Default: its count. */
   burst?: number;
+  /**
+   * A limit for each calendar period in UTC, such as "1000/month", with or without `rate`. It needs a name in
+   * `policy`. A function works as for `rate`.
+   */
+  quota?: string | Derive<R, string>;
   /** Whether a request that no node decides gets 503. Default: only if it needs an API key. */
   authenticate?: boolean;
   /**
@@ -28,8 +34,8 @@ export interface LimitOptions<R> extends ProxyOptions {
    */
   key?: Derive<R, Key | null | undefined>;
   /**
-   * In place of `key`, for a `rate`: counts the user, or the client's address if the result is empty. The key of
-   * the user ann is "user:ann", so no name has the key of an address.
+   * In place of `key`, for a `rate` or `quota`: counts the user, or the client's address if the result is empty.
+   * The key of the user ann is "user:ann", so no name has the key of an address.
    */
   user?: Derive<R, string | number | bigint | null | undefined>;
   /** They are added to `method`, `host`, `route` and `ip`. */
@@ -67,9 +73,12 @@ export interface LimitOptions<R> extends ProxyOptions {
 
 const FUNCTIONS = ["key", "user", "attributes", "ip", "skip", "countIf", "failed", "onDeny"];
 const OPTIONS = [
-  ...FUNCTIONS, "policy", "rate", "burst", "authenticate", "cost", "costs", "checkOnly", "inFlight", "maxWaitMs", "styles",
-  "trustedNetworks", "trustedProxies", "clientIpHeader",
+  ...FUNCTIONS, "policy", "rate", "burst", "quota", "authenticate", "cost", "costs", "checkOnly", "inFlight", "maxWaitMs",
+  "styles", "trustedNetworks", "trustedProxies", "clientIpHeader",
 ];
+
+export const UNNAMED_QUOTA = 'a quota needs a name, under which its counts survive changes of the code: set the option ' +
+  'policy to one, such as "exports"';
 
 export function validate<R>(drossel: Drossel, options: LimitOptions<R>): void {
   // Not instanceof, because a bundler may load the class twice.
@@ -79,20 +88,21 @@ export function validate<R>(drossel: Drossel, options: LimitOptions<R>): void {
   checkNames(options, OPTIONS);
   checkTypes(options, "function", FUNCTIONS);
   checkTypes(options, "boolean", ["inFlight", "authenticate"]);
-  const empty = "rate" in options ? "rate" : "policy";
-  if (empty in options && !options[empty]) {
+  const inCode = (["rate", "quota"] as const).filter((name) => name in options);
+  const empty = (inCode.length > 0 ? inCode : ["policy"] as const).find((name) => name in options && !options[name]);
+  if (empty) {
     throw new TypeError(`drossel: the option ${empty} is empty, as from a variable that is not set, so requests would ` +
       "pass without this limit: set the option, or omit it");
   }
-  validateRate(options);
+  validateLimitInCode(options);
   if (options.styles !== undefined && !Array.isArray(options.styles)) {
     throw wrong("the option styles", options.styles, "an array");
   }
   if (options.key && !options.policy && !options.rate) {
     throw new TypeError("drossel: the option key needs a policy or a rate; without one, give attributes instead");
   }
-  if (options.user && (options.key || !("rate" in options))) {
-    throw new TypeError('drossel: the option user needs a rate, and replaces key; for a policy, give attributes and key it by "user|ip"');
+  if (options.user && (options.key || inCode.length === 0)) {
+    throw new TypeError('drossel: the option user needs a rate or quota, and replaces key; for a policy, give attributes and key it by "user|ip"');
   }
 }
 
@@ -104,22 +114,35 @@ export function checkRate(rate: unknown, burst: number | undefined, what: string
   }
 }
 
-function validateRate<R>(options: LimitOptions<R>): void {
-  const { rate, burst } = options;
+/**
+ * Reports whether a value is malformed. A lesser mistake, such as an unknown unit, fails only its route, and
+ * must not keep the application from starting.
+ */
+function isMalformed(value: unknown): boolean {
+  const resemblesLimit = typeof value === "string" && /^ *\d[^/]*(\/| per ) *\w[^/]*$/.test(value);
+  return value !== undefined && typeof value !== "function" && !resemblesLimit;
+}
+
+function validateLimitInCode<R>(options: LimitOptions<R>): void {
+  const { rate, burst, quota } = options;
   if (burst !== undefined && !(rate && Number.isSafeInteger(burst) && burst >= 0)) {
     throw wrong("the option burst", burst, "a whole number, together with rate");
   }
-  if (rate === undefined) {
+  if (rate === undefined && quota === undefined) {
     return;
   }
-  // A lesser mistake, such as an unknown unit, fails only its route, and must not keep the application from starting.
-  const resemblesRate = typeof rate === "string" && /^ *\d[^/]*(\/| per ) *\w[^/]*$/.test(rate);
-  if (typeof rate !== "function" && !resemblesRate) {
+  if (isMalformed(rate)) {
     checkRate(rate, burst, "the option rate");
+  }
+  if (isMalformed(quota)) {
+    parseQuota(quota, "the option quota");
+  }
+  if (quota && !options.policy) {
+    throw new TypeError(`drossel: ${UNNAMED_QUOTA}`);
   }
   for (const name of ["attributes", "costs", "inFlight", "authenticate"] as const) {
     if (options[name]) {
-      throw new TypeError(`drossel: the option ${name} does not work with rate; write a policy instead`);
+      throw new TypeError(`drossel: the option ${name} does not work with rate or quota; write a policy instead`);
     }
   }
 }

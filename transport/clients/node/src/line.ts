@@ -61,6 +61,7 @@ export class FormCache {
     const last = this.#last;
     const isSame = last && !last.costs && !fields.costs && last.policy === fields.policy && last.cost === fields.cost &&
       last.check_only === fields.check_only && last.limit?.rate === fields.limit?.rate &&
+      last.limit?.quota === fields.limit?.quota &&
       !last.attributes === !fields.attributes && last.parts?.length === fields.parts?.length;
     if (!isSame) {
       this.#last = fields;

@@ -1,18 +1,18 @@
 // Validates a call for the local limiter, with the error codes of a node.
 
 import { addressKey } from "./address.js";
-import { capacityOf, type Limit, windowOf } from "./counters.js";
+import { capacityOf, type Limit, refills, windowOf } from "./counters.js";
 import { asError, DrosselError } from "./errors.js";
 import { checkNames } from "./options.js";
 import type { Body } from "./request.js";
-import { classOf, parseWindows, windowName } from "./windows.js";
+import { classOf, parseRateAndQuota, windowName } from "./windows.js";
 
 const MAX_NAME_BYTES = 128;
 const MAX_KEY_BYTES = 4096;
 const MAX_PARTS = 16;
 const MAX_PARSED = 256;
 
-/** One window of a rate, with what all its decisions have in common. */
+/** One window of a limit in code, with what all its decisions have in common. */
 export interface RateWindow {
   limit: Limit;
   name: string;
@@ -20,48 +20,55 @@ export interface RateWindow {
   capacity: number;
   /** How long the capacity takes to refill, in nanoseconds. */
   refillTime: number;
+  refills: boolean;
 }
 
-/** Recent limits by their rate. Parsing one takes longer than the rest of a check. */
-const parsed = new Map<string | undefined, { burst: number | undefined; windows: readonly RateWindow[] }>();
+/** Recent limits by their texts. Parsing one takes longer than the rest of a check. */
+const parsed = new Map<string | undefined, Body["limit"] & { windows: readonly RateWindow[] }>();
 
 /** With `isMistake`, a middleware responds with 500 instead of blaming its client. */
 export function invalid(message: string, isMistake = false): DrosselError {
   return new DrosselError("invalid_argument", `invalid request: ${message}`, isMistake ? "mismatch" : undefined);
 }
 
-/** Returns the windows of a call, shortest first. */
-export function windowsOf({ limit, http }: Body): readonly RateWindow[] {
+/** Returns the windows of a call: those of its rate, shortest first, and then its quota. */
+export function windowsOf({ limit = {}, http }: Body): readonly RateWindow[] {
   try {
-    checkNames(limit ?? {}, ["rate", "burst"]);
-    const known = parsed.get(limit?.rate);
-    if (known && known.burst === limit?.burst) {
+    checkNames(limit, ["rate", "burst", "quota"]);
+    const { rate, burst, quota } = limit;
+    const texts = quota === undefined ? rate : `${rate} ${quota}`;
+    const known = parsed.get(texts);
+    if (known && known.rate === rate && known.burst === burst && known.quota === quota) {
       return known.windows;
     }
     const windows = parseLimit(limit);
     if (parsed.size >= MAX_PARSED) {
       parsed.clear();
     }
-    parsed.set(limit?.rate, { burst: limit?.burst, windows });
+    parsed.set(texts, { rate, burst, quota, windows });
     return windows;
   } catch (error) {
     throw invalid(`limit: ${asError(error).message}`, http !== undefined);
   }
 }
 
-function parseLimit(given: Body["limit"]): RateWindow[] {
-  const [{ algorithm, count, period }, ...longer] = parseWindows(given?.rate);
-  const burst = BigInt(given?.burst ?? count);
+function parseLimit(given: NonNullable<Body["limit"]>): RateWindow[] {
+  const [{ algorithm, count, period }, ...longer] = parseRateAndQuota(given);
+  if (algorithm === "quota" && given.burst !== undefined) {
+    throw new TypeError("burst needs a rate");
+  }
+  const burst = BigInt(given.burst ?? count);
   if (burst < 0n || burst > 2n ** 53n || (algorithm === "sliding" && burst !== count)) {
     throw new RangeError(`burst is ${burst}, want 0 to 2^53, and none for a sliding window`);
   }
   const limits = [{ algorithm, count, period, burst }, ...longer.map((window) => ({ ...window, burst: window.count }))];
   return limits.map((limit) => ({
     limit,
-    name: limits.length > 1 ? windowName(limit) : "inline",
+    name: windowName(limit, limits.length === 1),
     periodClass: classOf(limit),
     capacity: Number(capacityOf(limit)),
     refillTime: Number(windowOf(limit)),
+    refills: refills(limit) && windowOf(limit) > 0n,
   }));
 }
 

@@ -1,4 +1,4 @@
-// Counts rates in code in this process. It answers calls of the HTTP API as a node does: see local.json.
+// Counts limits in code in this process. It answers calls of the HTTP API as a node does: see local.json.
 
 import { Clock } from "./clock.js";
 import type { Call } from "./cluster.js";
@@ -9,6 +9,7 @@ import { DrosselError } from "./errors.js";
 import { ExpiringMap } from "./expiring-map.js";
 import type { Report } from "./headers.js";
 import { costOf, invalid, keyOf, type RateWindow, windowsOf } from "./local-request.js";
+import { Quota } from "./quota.js";
 import { type Body, escapeLoneSurrogates } from "./request.js";
 import { Responder } from "./responder.js";
 import { COUNTS_EVICTED, warnOnce } from "./warnings.js";
@@ -176,7 +177,7 @@ function decide({ window, counter, pausedUntil }: Usage, now: bigint, cost: bigi
     window: Math.min(window.refillTime, MAX_DURATION),
     resetAfter: atLeast(paused, counter.resetAfter()),
     retryAfter: allowed || retryAfter === undefined ? undefined : atLeast(paused, retryAfter),
-    refills: limit.algorithm !== "sliding" && window.refillTime > 0,
+    refills: window.refills,
     wait,
     refusal: paused > 0 ? "paused" : undefined,
   };
@@ -186,7 +187,8 @@ function decide({ window, counter, pausedUntil }: Usage, now: bigint, cost: bigi
 function describe(policy: string, { window: { name, capacity }, counter }: Usage): object {
   const used = Number(counter.used());
   const resetAfter = atLeast(0, counter.resetAfter());
-  const renews = new Date(Math.round(Date.now() / 1e3 + resetAfter / 1e9) * 1e3);
+  const isQuota = counter instanceof Quota;
+  const renews = new Date(isQuota ? counter.end : Math.round(Date.now() / 1e3 + resetAfter / 1e9) * 1e3);
   return {
     policy,
     name,
@@ -197,7 +199,7 @@ function describe(policy: string, { window: { name, capacity }, counter }: Usage
     overage: 0,
     reserved: 0,
     remaining: Math.max(capacity - used, 0),
-    ...(resetAfter > 0 && { renews: renews.toISOString().replace(".000", "") }),
+    ...((isQuota || resetAfter > 0) && { renews: renews.toISOString().replace(".000", "") }),
   };
 }
 

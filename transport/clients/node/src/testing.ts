@@ -17,6 +17,7 @@ export interface RecordedCall {
   /** For `settle`, the usage. */
   costs?: Amounts;
   rate?: string;
+  quota?: string;
 }
 
 /** Selects calls. An empty one selects all. */
@@ -26,13 +27,13 @@ export interface Match {
 }
 
 /** The body of a call of the HTTP API. */
-interface Body extends Omit<RecordedCall, "operation" | "rate"> {
+interface Body extends Omit<RecordedCall, "operation" | "rate" | "quota"> {
   id?: string;
   key?: string;
   parts?: string[];
   used?: Amounts;
   refund?: boolean;
-  limit?: { rate: string };
+  limit?: { rate?: string; quota?: string };
   http?: HttpRequest;
 }
 
@@ -94,7 +95,8 @@ export class FakeDrossel extends Drossel {
     const attributes = body.attributes && (!pattern || Object.keys(own).length > 0) ? own : undefined;
     const target: Match = body.id ? JSON.parse(body.id) : { policy: body.policy, key: body.key ?? body.parts ?? http?.ip };
     const operation = body.refund ? "refund" : path.replace("/v1/", "");
-    this.calls.push(JSON.parse(JSON.stringify({ operation, ...target, attributes, cost, costs, rate: body.limit?.rate })));
+    const { rate, quota } = body.limit ?? {};
+    this.calls.push(JSON.parse(JSON.stringify({ operation, ...target, attributes, cost, costs, rate, quota })));
     const rule = this.#rules.findLast(({ match }) => matches(match, target));
     if (!rule && body.limit && !body.attributes) { // only a node knows which policies need a key
       keyOf(body);

@@ -1,15 +1,18 @@
-// Waiting for a rate in code, which has no queue at the nodes.
+// Waiting for a limit in code, which has no queue at the nodes.
 
 import type { Decision } from "./decision.js";
+import { parseQuota } from "./rate.js";
 import { ANY_WAIT_MS, type CheckOptions, duration, encode } from "./request.js";
 import { sleep } from "./sleep.js";
 import { parseWindows } from "./windows.js";
 
 export interface WaitOptions extends CheckOptions {
-  /** Waits until a rate such as "5/s" admits the call, by default for any time. The policy is then only its name. */
+  /** Waits until a rate such as "5/s" admits the call, by default for any time. The policy is its name. */
   rate?: string;
   /** How many calls `rate` admits at once. Default: its count. */
   burst?: number;
+  /** A quota such as "1000/month", with or without `rate`. Set `maxWaitMs`, or a call may wait for the next month. */
+  quota?: string;
 }
 
 /** The longest sleep between two checks. Meanwhile the limit may have been raised, reset or turned off. */
@@ -26,13 +29,18 @@ export class Waiters {
     this.#check = check;
   }
 
-  async wait(policy: string | undefined, { rate = "", burst, maxWaitMs = Infinity, ...options }: WaitOptions): Promise<Decision> {
+  async wait(policy: string | undefined, given: WaitOptions): Promise<Decision> {
+    const { rate, burst, quota, maxWaitMs = Infinity, ...options } = given;
     if (options.limit) {
-      throw new TypeError("drossel: wait takes either rate or limit");
+      throw new TypeError("drossel: wait takes either rate and quota, or limit");
+    }
+    if ("quota" in given) {
+      parseQuota(quota);
     }
     duration("maxWaitMs", maxWaitMs);
+    const isPaced = ("rate" in given || "burst" in given) && parseWindows(rate)[0].algorithm === "paced";
     // A turn at a pacer could come after the deadline, so none is taken in advance.
-    const call = { ...options, limit: { rate, burst: parseWindows(rate)[0].algorithm === "paced" ? 0 : burst } };
+    const call = { ...options, limit: { rate, burst: isPaced ? 0 : burst, quota } };
     const { subject } = encode(policy, call);
     const begun = performance.now();
     const left = () => begun + maxWaitMs - performance.now();

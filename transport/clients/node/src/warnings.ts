@@ -15,7 +15,7 @@ export const SHARED_RATE = "several middlewares of drossel/fetch have the same r
 export const UNSEEN_WEBSOCKET = "this middleware cannot see a WebSocket close, so in_flight limits only its handshake: " +
   "use drossel/hono on Node.js, or hold a reservation in the handler";
 
-export const STACKED_RATES = "a request has passed two rates with the same name and key and similar periods, which share their " +
+export const STACKED_RATES = "a request has passed two limits with the same name and key and similar periods, which share their " +
   "counts, so it is charged twice: give each its own name with the option policy";
 
 export const COUNTS_EVICTED = "the local counts have filled their 64 MiB, so the keys that have been idle longest " +

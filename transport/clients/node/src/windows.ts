@@ -1,7 +1,7 @@
 // Rates with several windows, as in Go's policy.ParseWindows. rates.json tests both.
 
 import type { Limit } from "./counters.js";
-import { parseExactRate } from "./rate.js";
+import { CALENDARS, parseExactRate, parseQuota } from "./rate.js";
 
 export type Window = Omit<Limit, "burst">;
 
@@ -9,7 +9,11 @@ const MAX_WINDOWS = 8;
 
 // As at a node, a key has a counter for each class of periods: PERIOD_UNIT times a power of two.
 const PERIOD_UNIT = 125_000_000n;
-export const LAST_CLASS = 29;
+const LAST_RATE_CLASS = 29;
+
+// Each period of quotas has a further class.
+const QUOTA_PERIODS = [...CALENDARS.keys()];
+export const LAST_CLASS = LAST_RATE_CLASS + QUOTA_PERIODS.length;
 
 const UNITS = Object.entries({ d: 86_400e9, h: 3600e9, min: 60e9, s: 1e9, ms: 1e6, us: 1e3 });
 
@@ -38,9 +42,20 @@ export function parseWindows(text: unknown, what = "rate"): [Window, ...Window[]
   return all as [Window, ...Window[]];
 }
 
-export function classOf({ count, period }: Window): number {
+/** Returns the windows of a rate, and then that of a quota. Either may be empty, but not both. */
+export function parseRateAndQuota({ rate, quota }: { rate?: unknown; quota?: unknown }): [Window, ...Window[]] {
+  if ((quota ?? "") === "") {
+    return parseWindows(rate);
+  }
+  return (rate ?? "") === "" ? [parseQuota(quota)] : [...parseWindows(rate), parseQuota(quota)];
+}
+
+export function classOf({ algorithm, count, period }: Window): number {
+  if (algorithm === "quota") {
+    return LAST_RATE_CLASS + 1 + QUOTA_PERIODS.indexOf(period);
+  }
   const bits = period < PERIOD_UNIT ? 0 : (period / PERIOD_UNIT).toString(2).length;
-  return count === 0n ? LAST_CLASS : Math.min(bits, LAST_CLASS);
+  return count === 0n ? LAST_RATE_CLASS : Math.min(bits, LAST_RATE_CLASS);
 }
 
 /** Returns the shortest period of the next class. */
@@ -48,8 +63,14 @@ export function classEnd(window: Window): bigint {
   return PERIOD_UNIT << BigInt(classOf(window));
 }
 
-/** Returns the name of one of several windows in decisions and headers. */
-export function windowName({ period }: Window): string {
+/** Returns the name of a window in decisions and headers. */
+export function windowName({ algorithm, period }: Window, isAlone: boolean): string {
+  if (algorithm === "quota") {
+    return `inline-${CALENDARS.get(period)}`;
+  }
+  if (isAlone) {
+    return "inline";
+  }
   const [unit, ns] = UNITS.find(([, each]) => period % BigInt(each) === 0n) ?? ["ns", 1];
   return `inline-${period / BigInt(ns)}${unit}`;
 }

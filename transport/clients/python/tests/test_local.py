@@ -3,6 +3,7 @@
 import base64
 import json
 import random
+import time
 from concurrent.futures import ThreadPoolExecutor
 from decimal import Decimal
 from pathlib import Path
@@ -15,7 +16,7 @@ import pytest
 from conftest import PATIENCE, error
 from fastapi.testclient import TestClient
 
-from drossel import AsyncDrossel, Drossel, DrosselError, _headers, _local, asgi, wsgi
+from drossel import AsyncDrossel, Drossel, DrosselError, _headers, _local, _quota, asgi, wsgi
 from drossel._decision import to_decision
 from drossel._expiring import Expiring
 from drossel.fastapi import limit as limit_fastapi
@@ -33,9 +34,10 @@ def comparable(answer):
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case["name"])
 def test_answers_as_go_does(case, monkeypatch):
-    clock = SimpleNamespace(monotonic_ns=lambda: clock.now, time_ns=lambda: clock.now)
+    clock = SimpleNamespace(monotonic_ns=lambda: clock.now, time_ns=lambda: clock.now, gmtime=time.gmtime)
     monkeypatch.setattr(_local, "time", clock)
     monkeypatch.setattr(_headers, "time", clock)
+    monkeypatch.setattr(_quota, "time", clock)
     limiter = _local.LocalLimiter()
     for step in case["steps"]:
         clock.now = step["at"] * 10**6

@@ -35,7 +35,7 @@ def test_a_rate_function(url, routes, kind):
 
 @pytest.mark.parametrize(
     ("rate", "advice"),
-    [("5/fortnight", "want one rate"), ("1000/month", "quota in a policy"), ("5 per min | 9 per h", "semicolons")],
+    [("5/fortnight", "want one rate"), ("1000/month", "write quota"), ("5 per min | 9 per h", "semicolons")],
 )
 def test_an_unknown_unit_fails_only_its_route(url, caplog, rate, advice):
     web = flask_routes(Drossel(url, timeout=PATIENCE), rate=rate)

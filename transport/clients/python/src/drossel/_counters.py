@@ -15,8 +15,8 @@ def divide_up(a: int, b: int) -> int:
 
 class Limit(NamedTuple):
     amount: int  # per period
-    period: int
-    algorithm: str | None  # "sliding", "paced", or None for a token bucket
+    period: int  # for a quota, the length of its longest window
+    algorithm: str | None  # "sliding", "paced", "quota", or None for a token bucket
     burst: int
 
     def max_backlog(self) -> int:
@@ -29,8 +29,12 @@ class Limit(NamedTuple):
             return self.burst
         return self.max_backlog() // self.period + 1 if self.amount else 0
 
+    def refills(self) -> bool:
+        """Reports whether it regains its tokens one by one."""
+        return self.algorithm in (None, "paced")
+
     def window(self) -> int:
-        return self.period if self.algorithm == "sliding" else divide_up(self.capacity() * self.period, self.amount)
+        return divide_up(self.capacity() * self.period, self.amount) if self.refills() else self.period
 
 
 @dataclass(slots=True)

@@ -1,4 +1,4 @@
-"""Counts rates in code in this process. It answers calls of the HTTP API as a node does: see local.json."""
+"""Counts limits in code in this process. It answers calls of the HTTP API as a node does: see local.json."""
 
 import json
 import time
@@ -12,6 +12,7 @@ from ._errors import DrosselError, invalid, logger
 from ._expiring import Expiring, Key
 from ._headers import Report
 from ._local_request import Window, cost_of, key_of, limits_of
+from ._quota import Quota
 from ._request import Call, Json
 from ._responder import Responder
 from ._runtime import process_lock
@@ -60,7 +61,11 @@ class _Usage:
     def __init__(self, key: Key, window: Window, now: int, known: _Usage | None) -> None:
         self.key = key
         self.window = window
-        self.counter: Counter = counter_for(window.limit, now, known.counter if known else None)
+        self.counter: Counter
+        if known or window.limit.algorithm != "quota":
+            self.counter = counter_for(window.limit, now, known.counter if known else None)
+        else:
+            self.counter = Quota(window.limit, now)
         self.paused_until: int = known.paused_until if known else 0
 
     def pause(self, now: int, duration: int) -> None:
@@ -79,7 +84,7 @@ class _Usage:
         return max(now + refill, self.paused_until)
 
     def decide(self, now: int, cost: int, check_only: bool) -> _Verdict:
-        name, _, limit, capacity, span = self.window
+        name, _, limit, capacity, span, refills = self.window
         counter = self.counter
         paused = max(self.paused_until - now, 0)
         retry_after = counter.retry_after(cost)
@@ -96,7 +101,7 @@ class _Usage:
             min(span, _MAX_DURATION),
             min(max(counter.reset_after(), paused), _MAX_DURATION),
             None if allowed or retry_after is None else min(max(retry_after, paused), _MAX_DURATION),
-            limit.algorithm != "sliding" and span > 0,
+            refills,
         )
         return _Verdict(report, wait, "paused" if paused else None)
 
@@ -104,7 +109,9 @@ class _Usage:
         """Returns an item of a look's `limits`."""
         used = self.counter.used()
         reset_after = min(self.counter.reset_after(), _MAX_DURATION)
-        renews = (time.time_ns() + reset_after + 10**9 // 2) // 10**9
+        renews = (time.time_ns() + reset_after + 10**9 // 2) // 10**9 if reset_after else None
+        if isinstance(self.counter, Quota):
+            renews = self.counter.end // 10**9
         return {
             "policy": policy,
             "name": self.window.name,
@@ -113,7 +120,7 @@ class _Usage:
             "used": used,
             "reserved": 0,
             "remaining": max(self.window.capacity - used, 0),
-            "renews": datetime.fromtimestamp(renews, UTC).isoformat() if reset_after else None,
+            "renews": datetime.fromtimestamp(renews, UTC).isoformat() if renews else None,
         }
 
 

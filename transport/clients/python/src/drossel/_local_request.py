@@ -7,13 +7,14 @@ from ._address import address_key
 from ._counters import Limit
 from ._errors import invalid
 from ._request import Json
-from ._windows import class_of, parse_windows, window_name
+from ._windows import class_of, parse_rate_and_quota, window_name
 
 _MAX_NAME_BYTES = 128
 _MAX_KEY_BYTES = 4096
 _MAX_PARTS = 16
 _MAX_TOKENS = 2**53
-_LIMIT_FIELDS = {"rate", "burst"}
+_LIMIT_FIELDS = {"rate", "burst", "quota"}
+_TEXT = (str, type(None))
 
 
 class Window(NamedTuple):
@@ -22,26 +23,30 @@ class Window(NamedTuple):
     limit: Limit
     capacity: int  # of the limit, like span, which is its window
     span: int
+    refills: bool
 
 
 def limits_of(body: Json) -> tuple[Window, ...]:
-    """Returns the windows of a call, shortest first."""
+    """Returns the windows of a call: those of its rate, shortest first, and then its quota."""
     is_mistake = "http" in body
     limit = body["limit"]
     if not isinstance(limit, dict) or not limit.keys() <= _LIMIT_FIELDS:
-        raise invalid("limit: want a rate, and optionally a burst", is_mistake)
+        raise invalid("limit: want a rate, a quota or both, and optionally a burst", is_mistake)
     rate = limit.get("rate")
     burst = limit.get("burst")
-    is_hashable = isinstance(rate, str) and (burst is None or type(burst) is int)
+    quota = limit.get("quota")
+    is_hashable = type(rate) in _TEXT and type(quota) in _TEXT and (burst is None or type(burst) is int)
     try:
-        return (_windows if is_hashable else _windows.__wrapped__)(rate, burst)
+        return (_windows if is_hashable else _windows.__wrapped__)(rate, burst, quota)
     except ValueError as error:
         raise invalid(f"limit: {error}", is_mistake) from None
 
 
 @lru_cache(maxsize=1024)
-def _windows(text: object, burst: object) -> tuple[Window, ...]:
-    rate, *longer = parse_windows(text)
+def _windows(text: object, burst: object, quota: object) -> tuple[Window, ...]:
+    rate, *longer = parse_rate_and_quota(text, quota)
+    if rate.algorithm == "quota" and burst is not None:
+        raise ValueError("burst needs a rate")
     if burst is None:
         burst = rate.amount
     if (
@@ -51,11 +56,15 @@ def _windows(text: object, burst: object) -> tuple[Window, ...]:
     ):
         raise ValueError(f"burst is {burst!r}, want 0 to 2^53, and none for a sliding window")
     limits = [Limit(*rate, burst), *(Limit(*window, window.amount) for window in longer)]
-    return tuple(_window(window_name(limit.period) if longer else "inline", limit) for limit in limits)
+    return tuple(_window(limit, is_alone=not longer) for limit in limits)
 
 
-def _window(name: str, limit: Limit) -> Window:
-    return Window(name, class_of(limit.amount, limit.period), limit, limit.capacity(), limit.window())
+def _window(limit: Limit, is_alone: bool) -> Window:
+    amount, period, algorithm, _ = limit
+    name, span = window_name(period, algorithm, is_alone), limit.window()
+    return Window(
+        name, class_of(amount, period, algorithm), limit, limit.capacity(), span, limit.refills() and span > 0
+    )
 
 
 def cost_of(body: Json) -> int:

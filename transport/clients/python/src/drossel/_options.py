@@ -8,6 +8,7 @@ from typing import Any, TypedDict, get_args
 from uuid import UUID
 
 from ._decision import Decision
+from ._rate import parse_quota
 from ._request import Amounts, Attributes, HeaderStyle, Json, Key, check_names, check_type, present, seconds
 from ._windows import parse_windows
 
@@ -21,18 +22,22 @@ class Options(TypedDict, total=False):
     policy: str | Derive[str | None] | None
     """Default: all policies that match `attributes` and the request's `method`, `host`, `route` and `ip`."""
     rate: str | Derive[str] | None
-    """A limit such as "5/min" or "17/3s sliding", which needs no policy file. `policy` then only names the count,
-    which all limits of that name and period share. By default each route and each middleware has its own.
+    """A limit such as "5/min" or "17/3s sliding", which needs no policy file. `policy` then names the count,
+    which all limits of that name and period share, and a policy of that name replaces the limit. By default each
+    route and each middleware has its own name.
     With a function, a key keeps its usage when the count changes. An invalid result is reported, with status 500."""
     burst: int | None
     """How many requests `rate` admits at once. Default: its count."""
+    quota: str | Derive[str] | None
+    """A limit for each calendar period in UTC, such as "1000/month", with or without `rate`. It needs a name in
+    `policy`. A function works as for `rate`."""
     authenticate: bool | None
     """Whether a request that no node decides gets 503. Default: only if it needs an API key."""
     key: Derive[Key | None] | None
     """The key for `policy`. If it is empty, a policy that needs one responds with 400. Default: the key in
     `attributes`, or else the client's address. Take it only from what you have authenticated."""
     user: Derive[str | int | UUID | None] | None
-    """In place of `key`, for a `rate`: counts the user, or the client's address if the result is None or "".
+    """In place of `key`, for a `rate` or `quota`: counts the user, or the client's address if the result is None or "".
     The key of the user ann is "user:ann", so no name has the key of an address."""
     attributes: Derive[Attributes] | None
     """They are added to `method`, `host`, `route` and `ip`."""
@@ -71,6 +76,12 @@ class Options(TypedDict, total=False):
     """Returns the response to a denied request. The rate limit headers are added to it."""
 
 
+UNNAMED_QUOTA = (
+    "a quota needs a name, under which its counts survive changes of the code: "
+    'set the option policy to one, such as "exports"'
+)
+
+
 def validate(options: Options, is_async: bool) -> None:
     check_names(options, Options.__annotations__)
     given = present(options)
@@ -79,19 +90,23 @@ def validate(options: Options, is_async: bool) -> None:
             raise TypeError(f"drossel: the option {name} is {value!r}, want a function")
         if inspect.iscoroutinefunction(value) and (not is_async or name in ("count_if", "failed")):
             raise TypeError(f"drossel: the option {name} is async, want a plain function")
+    if "quota" in given and not given.get("policy"):
+        raise TypeError(f"drossel: {UNNAMED_QUOTA}")
+    in_code: list[str] = [name for name in ("rate", "quota") if name in options]
     if "key" in given and not given.get("policy") and "rate" not in given:
         raise TypeError("drossel: the option key needs a policy or a rate; without one, give attributes instead")
-    if "user" in given and ("key" in given or "rate" not in options):
+    if "user" in given and ("key" in given or not in_code):
         raise TypeError(
-            "drossel: the option user needs a rate, and replaces key; "
+            "drossel: the option user needs a rate or quota, and replaces key; "
             'for a policy, give attributes and key it by "user|ip"'
         )
-    if (selector := "rate" if "rate" in options else "policy") in options and not options.get(selector):
-        raise TypeError(
-            f"drossel: the option {selector} is empty, as from a variable that is not set, so requests would pass "
-            "without this limit; set the option, or omit it"
-        )
-    _validate_rate(given)
+    for name in in_code or ["policy"]:
+        if name in options and not options.get(name):
+            raise TypeError(
+                f"drossel: the option {name} is empty, as from a variable that is not set, so requests would pass "
+                "without this limit; set the option, or omit it"
+            )
+    _validate_limit_in_code(given)
     check_type("authenticate", given.get("authenticate"), bool)
     if given.get("authenticate") and "attributes" not in given:
         raise TypeError("drossel: the option authenticate needs attributes, with the request's api_key")
@@ -112,17 +127,18 @@ def check_rate(rate: object, burst: int | None, what: str) -> None:
         raise ValueError(f"drossel: {what} is a sliding window, which has no burst: remove that option")
 
 
-def _validate_rate(given: Json) -> None:
+def _validate_limit_in_code(given: Json) -> None:
     check_type("burst", given.get("burst"), int)
-    if "rate" not in given:
-        if "burst" in given:
-            raise TypeError("drossel: the option burst needs a rate")
+    if "burst" in given and "rate" not in given:
+        raise TypeError("drossel: the option burst needs a rate")
+    if "rate" not in given and "quota" not in given:
         return
-    if not callable(given["rate"]):
-        check_type("rate", given["rate"], str)
-        # A lesser mistake, such as an unknown unit, fails only its route, and must not keep the app from starting.
-        if not re.fullmatch(r" *\d[^/]*(/| per )[^/;]+", given["rate"]):
-            parse_windows(given["rate"])
+    for name, parse in (("rate", parse_windows), ("quota", parse_quota)):
+        if name in given and not callable(given[name]):
+            check_type(name, given[name], str)
+            # A lesser mistake, such as an unknown unit, fails only its route, and must not keep the app from starting.
+            if not re.fullmatch(r" *\d[^/]*(/| per )[^/;]+", given[name]):
+                parse(given[name])
     for name in ("attributes", "costs", "in_flight"):
         if given.get(name):
-            raise TypeError(f"drossel: the option {name} needs a policy in the policy file, in place of rate")
+            raise TypeError(f"drossel: the option {name} needs a policy in the policy file, in place of rate or quota")

@@ -1,4 +1,8 @@
-"""The grammar of rates in code. It is that of Go's policy.ParseInlineRate, and rates.json tests both."""
+"""The grammar of limits in code.
+
+That of rates is Go's policy.ParseInlineRate, and rates.json tests both. That of quotas is policy.ParseQuota, and
+local.json tests both.
+"""
 
 import re
 from typing import NamedTuple
@@ -18,6 +22,14 @@ _UNITS = {
     }.items()
     for name in names.split()
 }
+
+CALENDARS = {
+    **{_UNITS[name]: name for name in ("minute", "hour", "day", "week")},
+    31 * _UNITS["day"]: "month",
+    366 * _UNITS["day"]: "year",
+}
+"""The periods of quotas, by the length of their longest windows."""
+
 _SCALES = {"": 1, "k": 1000, "M": 1_000_000}
 
 _RATE = re.compile(r" ?(0|[1-9](?:_?[0-9]){0,15})([kM]?)(?: ?/ ?| per )(\S+(?: \S+)??)(?: (sliding|paced))? ?")
@@ -30,7 +42,7 @@ _GO_DURATION = re.compile(
 class ParsedRate(NamedTuple):
     amount: int  # per period
     period_ns: int
-    algorithm: str | None  # "sliding", "paced", or None for a token bucket
+    algorithm: str | None  # "sliding", "paced", "quota", or None for a token bucket
 
 
 def parse_rate(text: object, what: str = "rate") -> ParsedRate:
@@ -46,22 +58,40 @@ def parse_rate(text: object, what: str = "rate") -> ParsedRate:
     )
 
 
+def parse_quota(text: object, what: str = "quota") -> ParsedRate:
+    """Parses a quota such as "1000/month" or "50 per day", or raises ValueError."""
+    if isinstance(text, str) and (found := _RATE.fullmatch(re.sub(" +", " ", text))) and not found[4]:
+        amount = int(found[1]) * _SCALES[found[2]]
+        unit = _unit_name(found[3])
+        for period, name in CALENDARS.items():
+            if amount <= 2**53 and (unit in (name, f"{name}s") or _UNITS.get(unit) == period):
+                return ParsedRate(amount, period, "quota")
+    raise ValueError(
+        f'drossel: {what} is {text!r:.80}, want one quota such as "1000/month": '
+        "a whole number per minute, hour, day, week, month or year"
+    )
+
+
 def _advice(text: str) -> str:
     """Returns what to write instead of another library's spelling, or nothing."""
     if re.search("month|year", text, re.IGNORECASE):
-        return '; for a calendar month or year, write a quota in a policy, or else use a period such as "30d"'
+        return '; for a calendar month or year, write quota instead of rate, as in quota="1000/month"'
     if len(re.findall("/| per ", text)) > 1:
         return '; separate several windows with semicolons, as in "5/min; 100/d"'
     return ""
 
 
+def _unit_name(unit: str) -> str:
+    """Lowers the first letter of a unit. "M" stays, and is no unit, because it could mean minute or month."""
+    return re.sub("^(?!M$)[A-Z]", lambda letter: letter[0].lower(), unit)
+
+
 def _simple_period(text: str) -> int:
-    """Returns the nanoseconds of a period such as "10min", or 0. "M" is no unit, because it could mean month."""
+    """Returns the nanoseconds of a period such as "10min", or 0."""
     found = _PERIOD.fullmatch(text)
     if not found:
         return 0
-    name = re.sub("^(?!M$)[A-Z]", lambda letter: letter[0].lower(), found[2])
-    return int(found[1] or 1) * _UNITS.get(name, 0)
+    return int(found[1] or 1) * _UNITS.get(_unit_name(found[2]), 0)
 
 
 def _go_duration(text: str) -> int:

@@ -1,4 +1,4 @@
-"""The rate in code of one middleware."""
+"""The limit in code of one middleware."""
 
 import hashlib
 import inspect
@@ -8,41 +8,52 @@ from types import FrameType
 
 from ._core import Core
 from ._options import Options, check_rate
-from ._request import InlineLimit
-from ._windows import classes_of, parse_windows
+from ._rate import parse_quota
+from ._request import Json, present
+from ._windows import classes_of, parse_rate_and_quota
 
 
 class RouteRate:
     def __init__(self, core: Core, options: Options) -> None:
-        rate = options.get("rate")
+        rate, quota = options.get("rate"), options.get("quota")
         self._core = core
         self._burst = options.get("burst")
-        self.label = "dynamic" if callable(rate) else rate
+        # A quota has no default name, because a change of the code could lose its counts.
+        self.label = None if quota else "dynamic" if callable(rate) else rate
         self.program = _program_tag() if self.label and not core.is_local else ""  # ends the default name
-        self._place = _place(f"the middleware with the rate {self.label}") if self.label else ""
-        # An invalid fixed rate is still sent, so that its requests fail.
-        self.fixed = (self.limit_of(rate) or self._limit(rate)) if isinstance(rate, str) else None
+        what = f"the rate {self.label}" if self.label else "a quota"
+        self._place = _place(f"the middleware with {what}") if rate or quota else ""
+        given = present({"rate": rate, "burst": self._burst, "quota": quota})
+        self.functions = {name: value for name, value in given.items() if callable(value)}
+        # An invalid fixed rate or quota is still sent, so that its requests fail.
+        self.fixed = {name: value for name, value in given.items() if not callable(value)}
+        for name in ("rate", "quota"):
+            if name in self.fixed:
+                self.is_valid(name, self.fixed[name])
 
-    def limit_of(self, rate: str) -> InlineLimit | None:
-        """Returns the limit for a rate. It reports an invalid one, and returns None."""
+    def is_valid(self, option: str, text: object) -> bool:
+        """Passes the error of an invalid rate or quota to `on_error`."""
         try:
-            check_rate(rate, self._burst, f"the rate of {self._place}")
+            if option == "rate":
+                check_rate(text, self._burst, f"the rate of {self._place}")
+            else:
+                parse_quota(text, f"the quota of {self._place}")
         except ValueError as error:
             advice = "; to exempt a request, use the option skip"
-            self._core.report(error if rate else ValueError(f"{error}{advice}"))
-            return None
-        return self._limit(rate)
-
-    def _limit(self, rate: str) -> InlineLimit:
-        return InlineLimit(rate=rate) if self._burst is None else InlineLimit(rate=rate, burst=self._burst)
+            self._core.report(error if text else ValueError(f"{error}{advice}"))
+            return False
+        return True
 
 
-def rates_collide(a: str, b: str) -> bool:
-    """Reports whether two different rates share a bucket if they have the same name and key."""
+def rates_collide(a: Json, b: Json) -> bool:
+    """Reports whether two different limits in code share a bucket if they have the same name and key."""
+    first, second = ((limit.get("rate"), limit.get("quota")) for limit in (a, b))
     try:
-        return a != b and bool(classes_of(parse_windows(a)) & classes_of(parse_windows(b)))
+        return first != second and bool(
+            classes_of(parse_rate_and_quota(*first)) & classes_of(parse_rate_and_quota(*second))
+        )
     except ValueError:
-        return False  # an invalid rate has been reported already
+        return False  # an invalid limit has been reported already
 
 
 def is_built_by_starlette() -> bool:

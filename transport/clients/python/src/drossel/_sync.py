@@ -81,13 +81,13 @@ class Drossel:
 
     Args:
         urls: The HTTP addresses of some or all nodes.
-        local: Use no daemons, and count rates in code in this process alone. Policies need `urls` instead.
+        local: Use no daemons, and count rates and quotas in code in this process alone. Policies need `urls`.
         token: An access token with the role `check`.
         timeout: Seconds for one attempt, excluding time in a queue. Default: 0.5, and more while this
             process or the node is busy.
         fail_closed: Deny requests that no node decides, and those of a rate in code whose count the node
             cannot reach. Either way they are `degraded`.
-        fail_local: Count rates in code in this process while no node decides. Policies still fail open or closed.
+        fail_local: Count limits in code in this process while no node decides. Policies still fail open or closed.
         on_error: Receives the errors that are not raised, also a middleware's, on any thread. By
             default the 1st, 2nd, 4th and so on go to the logger `drossel`.
         tls: The CA bundle and client certificate for `https`. Default: the system's CA bundle.
@@ -116,7 +116,7 @@ class Drossel:
         return run(self._core.check(encode(policy, options, CheckOptions)))
 
     def wait(self, policy: str | None, **options: Unpack[WaitOptions]) -> Decision:
-        """Like `check`, but waits for `rate`, or in the policy's queue and for its pacer. It waits for nothing else."""
+        """Like `check`, but waits for `rate` and `quota`, or in the policy's queue and for its pacer, and no more."""
         return run(self._core.wait(policy, options))
 
     def refund(self, policy: str | None, **options: Unpack[RefundOptions]) -> None:

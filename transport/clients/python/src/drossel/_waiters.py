@@ -1,4 +1,4 @@
-"""Waiting for a rate in code, which has no queue at the nodes."""
+"""Waiting for a limit in code, which has no queue at the nodes."""
 
 import math
 import sys
@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from ._decision import Decision
 from ._errors import DrosselError
+from ._rate import parse_quota
 from ._request import Call, CheckOptions, encode, present, seconds
 from ._runtime import Local, Runtime
 from ._slots import Slots
@@ -19,9 +20,11 @@ _RECHECK = 2.0
 
 class WaitOptions(CheckOptions, total=False):
     rate: str | None
-    """Waits until a rate such as "5/s" admits the call, by default for any time. The policy is then only its name."""
+    """Waits until a rate such as "5/s" admits the call, by default for any time. The policy is its name."""
     burst: int | None
     """How many calls `rate` admits at once. Default: its count."""
+    quota: str | None
+    """A quota such as "1000/month", with or without `rate`. Set `max_wait`, or a call may wait for the next month."""
 
 
 class Waiters:
@@ -38,7 +41,7 @@ class Waiters:
         seconds("max_wait", max_wait or 0)
         begun = time.monotonic()
         deadline = math.inf if max_wait is None else begun + max_wait
-        subject = f"{options.get('rate')} {call.subject}"
+        subject = f"{options.get('rate')} {options.get('quota')} {call.subject}"
         heads = self._heads.get()
         if not heads.is_held(subject) and _is_final(decision := await self._check(call), deadline):
             return decision
@@ -57,9 +60,11 @@ class Waiters:
 def _encode(policy: str | None, options: WaitOptions) -> Call:
     fields = present({**options, "max_wait": None})
     if "limit" in fields:
-        raise TypeError("drossel: wait takes either rate or limit")
-    limit = {name: fields.pop(name, None) for name in ("rate", "burst")}
-    if parse_windows(limit["rate"])[0].algorithm == "paced":
+        raise TypeError("drossel: wait takes either rate and quota, or limit")
+    limit = {name: fields.pop(name, None) for name in ("rate", "burst", "quota")}
+    if "quota" in options:
+        parse_quota(limit["quota"])
+    if ("rate" in options or "burst" in options) and parse_windows(limit["rate"])[0].algorithm == "paced":
         limit["burst"] = 0  # a turn at a pacer could come after the deadline, so none is taken in advance
     return encode(policy, fields, CheckOptions, limit=present(limit))
 
