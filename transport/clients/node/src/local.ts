@@ -57,9 +57,10 @@ export class LocalLimiter implements Sender {
 
   /** Is `answer` for a call that need not pass through JSON. */
   apply(route: string, body: Body): Answer | undefined {
-    if (route === "/v1/reserve" || !(body.limit || body.inline)) {
+    const isInCode = route === "/v1/reset" ? body.inline || !body.name : body.limit; // only a policy has named limits
+    if (route === "/v1/reserve" || !isInCode) {
       throw new DrosselError("not_found", "policies and reservations need a daemon, but this client is local: " +
-        "pass a rate in code (to reset one, inline), or replace the option local with urls", "no_policies");
+        "pass a rate or quota in code, or replace the option local with urls", "no_policies");
     }
     if (body.request_id) {
       throw invalid("a rate in code takes no requestId: omit it, or use a policy at a daemon");

@@ -52,7 +52,7 @@ test("waiters notice that their limit was lifted", async (t) => {
   await wait(2);
   const waiting = Promise.all([wait(1), wait(1)]);
   await setImmediate();
-  await drossel.reset("crawl", { key: "ann", inline: true });
+  await drossel.reset("crawl", { key: "ann" });
   t.mock.timers.tick(2000);
   assert.deepEqual((await waiting).map(({ allowed }) => allowed), [true, true]);
 });
@@ -145,7 +145,7 @@ test("failLocal counts failed logins in an outage, and refunds nothing at a node
   }
   assert.equal(await get(), 429);
   assert.ok(!node.calls.some((call) => call.refund));
-  await assert.rejects(drossel.reset("login", { key: "127.0.0.1", inline: true }), { code: "unavailable" });
+  await assert.rejects(drossel.reset("login", { key: "127.0.0.1" }), { code: "unavailable" });
   assert.equal(await get(), 200);
   assert.equal((await drossel.check("api", { key: "ann" })).allowed, false);
 });

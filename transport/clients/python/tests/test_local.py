@@ -93,7 +93,7 @@ def test_a_waiter_notices_that_its_limit_was_lifted(monkeypatch):
 
     async def sleep(seconds):
         sleeps.append(seconds)
-        await drossel._core.reset("crawl", {"key": "ann", "inline": True})
+        await drossel._core.reset("crawl", {"key": "ann"})
 
     monkeypatch.setattr(drossel._core.runtime, "sleep", sleep)
     assert all(drossel.wait("crawl", key="ann", rate="1/d") for _ in range(2))
@@ -190,7 +190,7 @@ def test_fail_local_counts_failed_logins(node):
     assert [get(status) for status in (200, 200, 200, 401, 401, 200)] == [200, 200, 200, 401, 401, 429]
     assert not any("refund" in call for call in node.sent("/v1/check"))
     with pytest.raises(DrosselError):
-        drossel.reset("login", key="127.0.0.1", inline=True)
+        drossel.reset("login", key="127.0.0.1")
     assert get(200) == 200
     assert not drossel.check("api", key="ann")
 

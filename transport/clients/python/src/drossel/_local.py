@@ -153,11 +153,13 @@ class LocalLimiter:
 
     def answer(self, route: str, call: Json | bytes) -> Json:
         body: Json = json.loads(call) if isinstance(call, bytes) else call
-        if route == "/v1/reserve" or not ("limit" in body or body.get("inline")):
+        # Only a policy has named limits.
+        is_in_code = (body.get("inline") or not body.get("name")) if route == "/v1/reset" else "limit" in body
+        if route == "/v1/reserve" or not is_in_code:
             raise DrosselError(
                 "not_found",
                 "policies and reservations need a daemon, but this client is local: "
-                "pass a rate in code (to reset one, inline), or replace the option local with urls",
+                "pass a rate or quota in code, or replace the option local with urls",
                 "no_policies",
             )
         if body.get("request_id"):

@@ -1,7 +1,7 @@
 import { drossel } from "../../../local.js";
 
 export async function GET() {
-  await drossel.reset("visits", { key: "ann", inline: true });
+  await drossel.reset("visits", { key: "ann" });
   return new Response("ok");
 }
 
