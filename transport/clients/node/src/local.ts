@@ -211,7 +211,7 @@ function rank({ allowed, remaining, retryAfter = Infinity }: Verdict): number {
 
 function toAnswer(policy: string, all: Verdict[], responder?: Responder, address?: string): Answer {
   const v = all.reduce((best, each) => (rank(each) < rank(best) ? each : best));
-  const http = v.allowed ? responder?.allow(policy, all) : responder?.deny(v, v.refusal, undefined, all);
+  const http = v.allowed ? responder?.allow(policy, all) : responder?.deny(policy, v, v.refusal, undefined, all);
   if (http && address) {
     (http as { key?: string }).key = address; // a copy would lack the admission
   }

@@ -90,7 +90,7 @@ export class Responder {
   }
 
   /** `windows` has all limits of the request, of which `r` has denied it. */
-  deny(r: Report, refusal?: string, denial?: string, windows = [r]): HttpResponse {
+  deny(policy: string, r: Report, refusal?: string, denial?: string, windows = [r]): HttpResponse {
     let detail = refusal ? `The request is refused: ${REASONS[refusal]}.` : "The quota is used up for now.";
     if (r.retryAfter === undefined && refusal !== "out_of_credits") {
       detail = "The quota does not cover this request, and waiting does not help.";
@@ -103,7 +103,8 @@ export class Responder {
       "Cache-Control": "no-store",
     };
     const type = "https://iana.org/assignments/http-problem-types#quota-exceeded";
-    const body = { type, title: "Too many requests", status: 429, detail, "violated-policies": [r.name], refusal, denial };
+    const violated = [shownName(policy, r.name)];
+    const body = { type, title: "Too many requests", status: 429, detail, "violated-policies": violated, refusal, denial };
     return { status: 429, headers, body: JSON.stringify(body) };
   }
 
@@ -122,6 +123,11 @@ export class Responder {
     const headers = formatHeaders(this.#styles, this.#isReported ? [...outer, ...own] : outer);
     return this.#outer.some(({ s }) => s) ? { ...headers, "X-RateLimit-Shadow": "denied" } : headers;
   }
+}
+
+/** Is Go's policy.ShownLimitName: the user's name of a limit in code takes the place of "inline". */
+function shownName(policy: string, name: string): string {
+  return policy ? name.replace(/^inline(?=-|$)/, () => policy) : name;
 }
 
 function toReport({ p, n, u = "", q = 0, r = 0, w = 0, t = 0, f = false }: Admitted): Report {

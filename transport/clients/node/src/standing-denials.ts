@@ -127,6 +127,6 @@ function repeat(d: Decision, ageMs: number, body: Body): Decision {
     retryAfter: retryAfterMs && retryAfterMs * 1e6,
     refills: false,
   };
-  const http = body.http && Responder.of(body.http).deny(report, d.refusal, d.denial);
+  const http = body.http && Responder.of(body.http).deny(d.policy, report, d.refusal, d.denial);
   return { ...d, degraded: true, retryAfterMs, resetAfterMs, waitedMs: 0, http };
 }

@@ -243,7 +243,10 @@ def _to_answer(policy: str, verdicts: list[_Verdict], responder: Responder | Non
     }
     if responder:
         reports = [each.report for each in verdicts]
-        http = responder.allow(policy, reports) if r.allowed else responder.deny(r, verdict.refusal, windows=reports)
+        if r.allowed:
+            http = responder.allow(policy, reports)
+        else:
+            http = responder.deny(policy, r, verdict.refusal, windows=reports)
         http["key"] = address
         answer["http"] = http
     return answer

@@ -72,7 +72,12 @@ class Responder:
         }
 
     def deny(
-        self, r: Report, refusal: str | None, denial: str | None = None, windows: list[Report] | None = None
+        self,
+        policy: str,
+        r: Report,
+        refusal: str | None,
+        denial: str | None = None,
+        windows: list[Report] | None = None,
     ) -> Json:
         """`windows` has all limits of the request, of which `r` has denied it."""
         detail = f"The request is refused: {REASONS[refusal]}." if refusal else "The quota is used up for now."
@@ -90,7 +95,7 @@ class Responder:
             "title": "Too many requests",
             "status": 429,
             "detail": detail,
-            "violated-policies": [r.name],
+            "violated-policies": [_shown_name(policy, r.name)],
             "refusal": refusal,
             "denial": denial,
         }
@@ -104,6 +109,11 @@ class Responder:
         if any(limit.get("s") for limit in self._outer):
             headers["X-RateLimit-Shadow"] = "denied"
         return headers
+
+
+def _shown_name(policy: str, name: str) -> str:
+    """Is Go's policy.ShownLimitName: the user's name of a limit in code takes the place of "inline"."""
+    return policy + name.removeprefix("inline") if policy and name.partition("-")[0] == "inline" else name
 
 
 def _to_report(limit: Json) -> Report:

@@ -139,5 +139,5 @@ def _repeat(d: Decision, age: float, body: Json) -> Decision:
             reset_after=round(reset_after * 1e9),
             retry_after=None if retry_after is None else math.ceil(retry_after * 1e9),
         )
-        http = HttpResponse(**Responder(body["http"]).deny(report, d.refusal, d.denial))
+        http = HttpResponse(**Responder(body["http"]).deny(d.policy, report, d.refusal, d.denial))
     return replace(d, degraded=True, retry_after=retry_after, reset_after=reset_after, waited=0.0, http=http)
