@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -68,6 +69,9 @@ func vectorScripts() map[string]func(*vectorRecorder) {
 		"bursts":           recordBursts,
 		"windows":          recordWindows,
 		"looks":            recordLooks,
+		"quotas":           recordQuotas,
+		"quota periods":    recordQuotaPeriods,
+		"quota grammar":    recordQuotaGrammar,
 	}
 	for rates, scale := range map[string]int{
 		"3/7s": 1, "3/2s sliding": 1, "3/7s paced": 1, "2000/3s sliding": 400, "1M/week": 70_001,
@@ -193,6 +197,63 @@ func recordLooks(r *vectorRecorder) {
 	r.check("2/s; 4/d", object{"cost": 0})
 }
 
+// recordQuotas begins at the start of 2000, and crosses into February.
+func recordQuotas(r *vectorRecorder) {
+	both := func(quota string, fields object) {
+		fields["limit"] = object{"rate": "2/s", "quota": quota}
+		r.post("/v1/check", fields)
+	}
+	both("3/month", object{"check_only": true})
+	for range 2 {
+		for range 3 {
+			both("3/month", object{"http": object{}})
+		}
+		both("3/month", object{"check_only": true})
+		time.Sleep(time.Second)
+	}
+	for _, quota := range []string{"4/month", "1/month", "0/month", "1/day"} {
+		both(quota, object{"http": object{"styles": []string{"draft-06", "github"}}})
+		both(quota, object{"check_only": true})
+	}
+	both("4/month", object{"refund": true, "ago": "1000ms"})
+	both("4/month", object{"cost": 0})
+	r.clock.skip(31 * 24 * time.Hour)
+	both("4/month", object{"cost": 2})
+	time.Sleep(time.Second)
+	both("4/month", object{"refund": true, "ago": "60000ms"}) // it was charged in January
+	both("4/month", object{"cost": 0})
+	r.post("/v1/reset", nil)
+	both("4/month", object{"cost": 0})
+
+	alone := object{"quota": "4/month"}
+	r.post("/v1/check", object{"limit": alone, "cost": 5, "http": object{}})
+	r.post("/v1/pause", object{"limit": alone, "duration": "5000ms"})
+	r.post("/v1/check", object{"limit": alone, "http": object{}})
+}
+
+func recordQuotaPeriods(r *vectorRecorder) {
+	const day = 24 * time.Hour
+	for _, step := range []time.Duration{1500 * time.Millisecond, 2 * day, 57 * day, 306*day + 23*time.Hour, time.Hour} {
+		r.clock.skip(step)
+		for period := range strings.FieldsSeq("minute hour day week month year") {
+			r.post("/v1/check", object{"limit": object{"quota": "1/" + period}})
+		}
+	}
+}
+
+func recordQuotaGrammar(r *vectorRecorder) {
+	for quota := range strings.SplitSeq("10k/months| 1_000 per  Year |1M / d|5/m|5/hrs|5/wk|5/Weeks|"+
+		"5/M|5/MONTH|5/mo|5/s|5/1d|5/30 days|5/day sliding|5/day; 9/month|5|05/day|1.5/day|9007199254740993/day|", "|") {
+		r.post("/v1/check", object{"key": "of " + quota, "limit": object{"quota": quota}})
+	}
+	for _, limit := range []object{
+		{"rate": "5/month"}, {"quota": "5/month", "burst": 2}, {"quota": "5/s"},
+		{"rate": "", "quota": "5/month"}, {"rate": "5/s", "quota": ""}, {"rate": "5/d", "burst": 2, "quota": "5/day"},
+	} {
+		r.post("/v1/check", object{"limit": limit, "http": object{}})
+	}
+}
+
 func recordBursts(r *vectorRecorder) {
 	for i, limit := range []object{
 		{"rate": "10/s", "burst": 2}, {"rate": "0/s", "burst": 2}, {"rate": "1/s", "burst": 0},
@@ -207,16 +268,24 @@ func recordBursts(r *vectorRecorder) {
 // A vectorRecorder calls the HTTP API of a limiter without policies.
 type vectorRecorder struct {
 	t       *testing.T
+	clock   *bubbleClock
 	handler http.Handler
 	steps   []string
 }
 
-type bubbleClock struct{}
+// A bubbleClock is the time of the bubble, plus the time that it has skipped.
+type bubbleClock struct{ skipped atomic.Int64 }
 
-func (bubbleClock) Now() bucket.Instant { return bucket.Instant(time.Now().UnixNano()) }
+func (c *bubbleClock) Now() bucket.Instant {
+	return bucket.Instant(time.Now().UnixNano() + c.skipped.Load())
+}
+
+// skip moves the clock ahead. A sleep of months would run the limiter's background jobs millions of times.
+func (c *bubbleClock) skip(d time.Duration) { c.skipped.Add(int64(d)) }
 
 func newVectorRecorder(t *testing.T) *vectorRecorder {
-	limiter, err := single.New(single.Config{Clock: bubbleClock{}})
+	clock := new(bubbleClock)
+	limiter, err := single.New(single.Config{Clock: clock})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -224,7 +293,7 @@ func newVectorRecorder(t *testing.T) *vectorRecorder {
 	if err := limiter.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	return &vectorRecorder{t: t, handler: web.Handler(limiter, web.Config{Resetter: limiter, Pauser: limiter})}
+	return &vectorRecorder{t: t, clock: clock, handler: web.Handler(limiter, web.Config{Resetter: limiter, Pauser: limiter})}
 }
 
 func (r *vectorRecorder) check(rate string, fields object) object {
@@ -245,7 +314,7 @@ func (r *vectorRecorder) post(path string, fields object) (answer object) {
 	if err := json.Unmarshal(response.Body.Bytes(), &answer); err != nil {
 		r.t.Fatal(err)
 	}
-	step := object{"at": time.Now().UnixMilli(), "path": path, "body": body}
+	step := object{"at": int64(r.clock.Now()) / 1e6, "path": path, "body": body}
 	if failure, ok := answer["error"].(object); ok {
 		delete(failure, "message")
 		step["error"] = failure

@@ -22,7 +22,8 @@ const { cases } = JSON.parse(readFileSync(new URL("../../local.json", import.met
 
 function comparable(answer) {
   const admission = answer.http?.admission && JSON.parse(Buffer.from(answer.http.admission, "base64url"));
-  return toDecision({ ...answer, decided_by: "", http: { ...answer.http, admission } });
+  const body = answer.http?.body && JSON.parse(answer.http.body); // Go escapes more characters
+  return toDecision({ ...answer, decided_by: "", http: { ...answer.http, admission, body } });
 }
 
 for (const { name, steps } of cases) {

@@ -29,7 +29,8 @@ CASES = json.loads((Path(__file__).parents[2] / "local.json").read_bytes())["cas
 def comparable(answer):
     http = answer.get("http", {})
     admission = http.get("admission") and json.loads(base64.urlsafe_b64decode(http["admission"] + "=="))
-    return to_decision({**answer, "decided_by": "", "http": {**http, "admission": admission}})
+    body = http.get("body") and json.loads(http["body"])  # Go escapes other characters
+    return to_decision({**answer, "decided_by": "", "http": {**http, "admission": admission, "body": body}})
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case["name"])

@@ -33,6 +33,17 @@ def test_a_rate_function(url, routes, kind):
     assert ["want one rate" in str(error) for error in errors] == [True, True]
 
 
+def test_a_quota_function(url):
+    client = Drossel(url, timeout=PATIENCE)
+    web = flask_routes(client, policy="exports", quota=lambda request: request.headers["quota"])
+    assert statuses(web, 3, quota="2/year") == [200, 200, 429]
+    assert statuses(web, 2, quota="3/year") == [200, 429]
+    [usage] = client.check("exports", key="ann", limit={"quota": "3/year"}, check_only=True).limits
+    assert (usage.name, usage.used) == ("inline-year", 3)
+    client.reset("exports", key="ann")
+    assert statuses(web, 1, quota="1/year") == [200]
+
+
 @pytest.mark.parametrize(
     ("rate", "advice"),
     [("5/fortnight", "want one rate"), ("1000/month", "write quota"), ("5 per min | 9 per h", "semicolons")],

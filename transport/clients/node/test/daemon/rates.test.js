@@ -63,6 +63,20 @@ test("the counterparts of express-rate-limit's options", async (t) => {
   await expect("free", 200);
 });
 
+test("a quota function", async (t) => {
+  const expect = await serve(t, { rate: "100/d", quota: ({ query }) => query.quota, key: () => "ann" });
+  await expect("quota=2/year", 200, 200, 429);
+  const denial = await expect("quota=3/year", 200, 429);
+  assert.match(denial.headers.get("RateLimit-Policy"), /"inline-year";q=3/);
+  assert.deepEqual((await denial.json())["violated-policies"], [`${t.name}-year`]);
+  const call = { key: "ann", limit: { rate: "100/d", quota: "3/year" } };
+  const usage = async () => (await drossel.check(t.name, { ...call, checkOnly: true })).limits.map(({ name, used }) => [name, used]);
+  await drossel.refund(t.name, call);
+  assert.deepEqual(await usage(), [["inline-1d", 2], ["inline-year", 2]]);
+  await drossel.reset(t.name, { key: "ann" });
+  assert.deepEqual(await usage(), [["inline-1d", 0], ["inline-year", 0]]);
+});
+
 test("wait with a rate", async () => {
   for (const rate of ["2/40ms", "2/40ms sliding", "2/40ms paced"]) {
     const all = await Promise.all(Array.from({ length: 8 }, () => drossel.wait(rate, { key: "ann", rate })));
