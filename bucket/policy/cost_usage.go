@@ -13,6 +13,8 @@ import (
 // Usage configures how a policy's admitted requests are metered for billing. The zero value
 // aggregates them per interval.
 type Usage struct {
+	// Name takes the place of the policy's name in usage events, whose type is NAME_UNIT.
+	Name string
 	// PerRequest emits events for each request instead of aggregating.
 	PerRequest bool
 	// Exact writes usage to disk before the request is admitted, so that a crash cannot lose it.
@@ -26,7 +28,7 @@ type Usage struct {
 }
 
 var (
-	usageGrammar = grammar{name: "usage", fields: []string{"per", "exact", "subject", "units"}}
+	usageGrammar = grammar{name: "usage", fields: []string{"per", "exact", "subject", "units", "name"}}
 	usagePers    = []string{"minute", "request"}
 )
 
@@ -54,6 +56,11 @@ func (r *reader) usage(n *yaml.Node, where string) *Usage {
 			r.errorf(v, "%ssubject is empty: name an attribute, or remove the field", where)
 		}
 	}
+	if v := m.values["name"]; v != nil && r.expectName(v, where+"name: ") {
+		if u.Name = v.Value; u.Name == "" {
+			r.errorf(v, "%sname is empty: write the name that usage events have, or remove the field", where)
+		}
+	}
 	const wantUnits = "a list of units, such as [output_tokens]"
 	if v := m.values["units"]; v != nil && r.expect(v, yaml.SequenceNode, where+"units: ", wantUnits) {
 		for _, unit := range v.Content {
@@ -65,11 +72,30 @@ func (r *reader) usage(n *yaml.Node, where string) *Usage {
 	return u
 }
 
-// usageProblem describes what is wrong with p.Usage, or returns "". p must belong to a Set.
-func (p *Policy) usageProblem() string {
+// UsageName returns the name that the policy has in usage events.
+func (p *Policy) UsageName() string {
+	if p.Usage != nil && p.Usage.Name != "" {
+		return p.Usage.Name
+	}
+	return p.Name
+}
+
+// usageProblem describes what is wrong with p.Usage, or returns "". p must belong to s.
+func (s *Set) usageProblem(p *Policy) string {
 	u := p.Usage
 	if u == nil {
 		return ""
+	}
+	if u.Name != "" {
+		if problem := nameProblem(u.Name); problem != "" {
+			return "usage: name: " + problem
+		}
+		for _, other := range s.sorted {
+			if other != p && other.Usage != nil && (other.UsageName() == u.Name || other.StoredName() == u.Name) {
+				return fmt.Sprintf("usage: policy %s also uses the name %s, and their bills cannot be told apart: "+
+					"give one of them another name", quoted(other.Name), quoted(u.Name))
+			}
+		}
 	}
 	const want = "name the attribute that identifies the customer, as in usage: {subject: tenant}"
 	names := []string{u.Subject}

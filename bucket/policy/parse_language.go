@@ -19,6 +19,7 @@ const OldestLanguageLevel = 16
 // The fields of a new mapping go in the same entry as the field that contains it.
 var language = [][]string{
 	{"policy.formerly", "limit.formerly", "file.discard"},
+	{"usage.name"},
 }
 
 // LanguageLevel returns the level of the policy language that this version supports. The level

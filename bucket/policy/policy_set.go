@@ -56,7 +56,7 @@ type Definition struct {
 	// LLMProxy has the other settings of that proxy.
 	LLMProxy LLMProxy
 	// Discard lists the state that the edit which adds an entry may detach: "POLICY", "POLICY/LIMIT", the
-	// name of a tier, or "customers". It has no effect on decisions.
+	// name of a tier, "customers" or "api_keys". It has no effect on decisions.
 	Discard []string
 }
 
@@ -170,7 +170,7 @@ func (s *Set) referenceProblem(p *Policy) (at fieldRef, text string) {
 	if which, problem := s.redisKeysProblem(p); problem != "" {
 		return fieldRef{"redis_keys", which}, problem
 	}
-	return fieldRef{"usage", -1}, p.usageProblem()
+	return fieldRef{"usage", -1}, s.usageProblem(p)
 }
 
 // Together returns the names of all policies that p links by With, directly or indirectly. p must

@@ -58,7 +58,7 @@ func (l cells) enforce(ctx context.Context, calls []cell.Call) *policy.Result {
 		return nil
 	}
 	for i := 0; i < len(calls) && len(c.entry.Policies) > 0; i++ {
-		if req, _ := l.policies().RequestOfRedisKey(calls[i].Key); c.entry.covers(req.Policy) != nil {
+		if req, _ := l.policies().RequestOfRedisKey(calls[i].Key); c.entry.covers(l.policies, req.Policy) != nil {
 			c.guard.recordRejection(c.call, errKeyNotCovered)
 			return &policy.Result{Err: errKeyNotCovered}
 		}

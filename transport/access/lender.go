@@ -3,6 +3,7 @@ package access
 import (
 	"context"
 
+	"github.com/drossel-dev/drossel/transport/internal/backend"
 	"github.com/drossel-dev/drossel/transport/lending"
 )
 
@@ -29,7 +30,7 @@ func (l lender) Lend(ctx context.Context, identity string, reqs []lending.Reques
 	var covered []lending.Request
 	var indexes []int
 	for i := range reqs {
-		if c.entry.covers(reqs[i].Check.Policy) == nil {
+		if c.entry.covers(backend.Of(l.Lender).Policies, reqs[i].Check.Policy) == nil {
 			covered, indexes = append(covered, reqs[i]), append(indexes, i)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/transport/door"
+	"github.com/drossel-dev/drossel/transport/internal/backend"
 )
 
 type callerKey struct{}
@@ -55,6 +56,8 @@ func Enforce(
 // A limiter enforces access tokens, and counts their rate limits in rates.
 type limiter struct{ rates door.Limiter }
 
+func (l limiter) policies() *policy.Set { return backend.Of(l.rates).Policies() }
+
 // enforce returns the result for reqs if the caller's token does not permit them, or else nil.
 func (l limiter) enforce(ctx context.Context, reqs []policy.Request) *policy.Result {
 	if slices.ContainsFunc(reqs, func(r policy.Request) bool { return r.Policy == ratePolicy }) {
@@ -68,7 +71,7 @@ func (l limiter) enforce(ctx context.Context, reqs []policy.Request) *policy.Res
 		return &policy.Result{Err: c.refused}
 	}
 	for i := range reqs {
-		if err := c.entry.covers(reqs[i].Policy); err != nil {
+		if err := c.entry.covers(l.policies, reqs[i].Policy); err != nil {
 			c.guard.recordRejection(c.call, err)
 			return &policy.Result{Err: err}
 		}
@@ -94,15 +97,22 @@ func (l limiter) charge(ctx context.Context, c *caller, n int64) *policy.Result 
 	return &policy.Result{Decision: d}
 }
 
-// covers returns an error unless the token may be used with the named policy.
-func (e *entry) covers(name string) error {
+// covers returns an error unless the token may be used with the named policy. A renamed policy
+// matches by either of its names.
+func (e *entry) covers(policies func() *policy.Set, name string) error {
+	lists := func(name string) bool {
+		return slices.ContainsFunc(e.Policies, func(pattern string) bool { return policy.Matches(pattern, name) })
+	}
 	switch {
 	case len(e.Policies) == 0:
 		return nil
 	case name == "":
 		return fmt.Errorf("%w: access token %q is limited to certain policies: name one of them: %s",
 			door.ErrForbidden, e.Name, strings.Join(e.Policies, ", "))
-	case !slices.ContainsFunc(e.Policies, func(pattern string) bool { return policy.Matches(pattern, name) }):
+	case lists(name):
+		return nil
+	}
+	if p, err := policies().Policy(name); err != nil || !lists(p.Name) && !lists(p.StoredName()) {
 		return fmt.Errorf("%w: access token %q is not valid for policy %.100q, only for %s",
 			door.ErrForbidden, e.Name, name, strings.Join(e.Policies, ", "))
 	}

@@ -40,16 +40,26 @@ func (s *Service) EraseKey(ctx context.Context, name string, parts []string, dry
 	if len(parts) != 1 {
 		return Erased{}
 	}
-	return s.erase(ctx, eraseRequest{Subject: parts[0], Policy: name, DryRun: dryRun})
+	var all Erased
+	for _, name := range s.namesOf(name) {
+		e := s.erase(ctx, eraseRequest{Subject: parts[0], Policy: name, DryRun: dryRun})
+		all.Found = all.Found || e.Found
+		if len(all.Missing) == 0 && len(e.Stays) > 0 {
+			all.Stays, all.Missing = e.Stays, e.Missing
+		}
+	}
+	return all
 }
 
 // EraseAttribute erases a subject in the policies that are metered by an attribute, and in deleted ones.
 func (s *Service) EraseAttribute(ctx context.Context, attribute, value string, dryRun bool) Erased {
 	set := s.policies()
-	spared := slices.DeleteFunc(set.Names(), func(name string) bool {
-		p, err := set.Policy(name)
-		return err == nil && slices.Contains(strings.Split(p.SubjectAttribute(), "|"), attribute)
-	})
+	var spared []string
+	for _, name := range set.Names() {
+		if p, err := set.Policy(name); err != nil || !slices.Contains(strings.Split(p.SubjectAttribute(), "|"), attribute) {
+			spared = append(spared, s.namesOf(name)...)
+		}
+	}
 	return s.erase(ctx, eraseRequest{Subject: value, Spared: spared, DryRun: dryRun})
 }
 

@@ -17,8 +17,8 @@ func (c catalog) best(id totals.ID) *holding {
 	return nil
 }
 
-// missing returns what a report of a policy lacks if it sums the best holding of each shard.
-func (c catalog) missing(policy string, d days) []overview.HistoryGap {
+// missing returns what a report of a policy with these names lacks if it sums the best holding of each shard.
+func (c catalog) missing(names []string, d days) []overview.HistoryGap {
 	var gaps []overview.HistoryGap
 	add := func(node, reason, from, until string) {
 		from, until = max(from, d.From), min(until, d.Until)
@@ -47,7 +47,7 @@ func (c catalog) missing(policy string, d days) []overview.HistoryGap {
 			add(node, "only a copy from "+used.Written.Format(time.RFC3339)+" is available", day, totals.NextDay(day))
 		}
 		for _, g := range cmp.Or(used, &newest).Gaps {
-			if g.Policy == "" || g.Policy == policy {
+			if g.Policy == "" || slices.Contains(names, g.Policy) {
 				add(cmp.Or(g.Node, node), g.Reason, g.From, g.Until)
 			}
 		}

@@ -85,7 +85,7 @@ func (s *Service) Report(ctx context.Context, in overview.HistoryQuery) (r overv
 		return r, err
 	}
 	r = overview.UsageHistory{
-		Policy: q.Policy, From: d.From, Until: d.Until, Rows: rows, Missing: append(c.missing(q.Policy, d), skipped...),
+		Policy: q.Policy, From: d.From, Until: d.Until, Rows: rows, Missing: append(c.missing(s.namesOf(q.Policy), d), skipped...),
 	}
 	slices.SortFunc(r.Rows, func(a, b overview.HistoryRow) int {
 		return cmp.Or(cmp.Compare(a.Day, b.Day), cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Model, b.Model))
@@ -161,10 +161,31 @@ func (s *Service) checkPolicy(name string, c catalog) error {
 	return err
 }
 
-// sum has the best holder of each shard sum it. Holdings that fail are marked as lost in c, and the
-// next best are asked.
+// namesOf returns the names under which the usage of a policy may be recorded.
+func (s *Service) namesOf(name string) []string {
+	names := []string{name}
+	if p, err := s.policies().Policy(name); err == nil {
+		names = append(names, p.Name, p.StoredName(), p.UsageName())
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// sum adds up the usage of a policy under all its names.
 func (s *Service) sum(ctx context.Context, q totals.Query, d days, c catalog) (totals.Sums, error) {
-	sums, done := make(totals.Sums), make(map[totals.ID]bool)
+	sums := make(totals.Sums)
+	for _, q.Policy = range s.namesOf(q.Policy) {
+		if err := s.addSums(ctx, sums, q, d, c); err != nil {
+			return nil, err
+		}
+	}
+	return sums, nil
+}
+
+// addSums has the best holder of each shard sum it. Holdings that fail are marked as lost in c, and the
+// next best are asked.
+func (s *Service) addSums(ctx context.Context, sums totals.Sums, q totals.Query, d days, c catalog) error {
+	done := make(map[totals.ID]bool)
 	for {
 		plan := make(map[string][]totals.ID)
 		for id := range c.shards {
@@ -175,13 +196,13 @@ func (s *Service) sum(ctx context.Context, q totals.Query, d days, c catalog) (t
 			}
 		}
 		if len(plan) == 0 {
-			return sums, nil
+			return nil
 		}
 		replies, errs := cluster.FanOut(slices.Collect(maps.Keys(plan)), func(node string) (sumReply, error) {
 			return ask(ctx, s.cl, node, sumCall, s.serveSum, sumRequest{q, plan[node]})
 		})
 		if ctx.Err() != nil {
-			return nil, errSlow
+			return errSlow
 		}
 		for node, ids := range plan {
 			reply := replies[node]
@@ -198,11 +219,11 @@ func (s *Service) sum(ctx context.Context, q totals.Query, d days, c catalog) (t
 				// Release 0.4 has recorded models as their callers spelled them.
 				group := totals.Group{Day: row.Day, Subject: row.Subject, Model: policy.ModelName(row.Model)}
 				if err := addUsage(sums.Of(group), row); err != nil {
-					return nil, err
+					return err
 				}
 			}
 			if reply.TooMany || len(sums) > totals.MaxRows {
-				return nil, errTooManyRows
+				return errTooManyRows
 			}
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 // schemeOf describes what the subjects of p are. Other subjects than tenants may be unique only within a key.
 func schemeOf(p *policy.Policy) totals.Scheme {
-	s := totals.Scheme{Policy: p.Name, Attributes: p.SubjectAttribute()}
+	s := totals.Scheme{Policy: p.StoredName(), Attributes: p.SubjectAttribute()}
 	if s.Attributes != "tenant" {
 		s.Attributes += " of " + strings.Join(p.Key, ",")
 	}

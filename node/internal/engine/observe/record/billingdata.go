@@ -23,6 +23,8 @@ type BillingData struct {
 	// Numbers, if set, replaces Number by one number for each policy. Then each policy bills once, even if
 	// a repetition of the request has other policies.
 	Numbers map[string]uint64 `json:",omitempty"`
+	// Names has, by policy, the names of usage events that differ from the policy's.
+	Names map[string]string `json:",omitempty"`
 	// Tariffs are by policy. IDs of older versions lack them.
 	Tariffs  map[string]policy.Tariff `json:",omitempty"`
 	consumed                          // what is reserved
@@ -98,6 +100,12 @@ func (u *Usage) NewBillingData(
 		b.Tier = meter.Text(b.Tier)
 		b.Model = meter.Text(b.Model)
 		t.Bills[b.Policy.Name], t.Tariffs[b.Policy.Name] = b.Bill, b.Policy.Tariff(&b.Bill)
+		if name := b.Policy.UsageName(); name != b.Policy.Name {
+			if t.Names == nil {
+				t.Names = make(map[string]string)
+			}
+			t.Names[b.Policy.Name] = name
+		}
 	}
 	for _, unit := range bills[0].Policy.BroughtUnits() {
 		t.Tokens[unit] = res.Costs[unit]
@@ -250,6 +258,8 @@ func (u *Usage) storeBillingData(t *BillingData, term Term, c consumed, served p
 	exact := false
 	for name, bill := range t.Bills {
 		tariff, ok := u.tariffOf(t, name)
+		c := c.billedAs(name, cmp.Or(t.Names[name], name))
+		name = cmp.Or(t.Names[name], name)
 		if !ok {
 			once.Lost = appendLost(once.Lost, name, bill, c)
 			continue

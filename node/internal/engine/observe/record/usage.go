@@ -54,7 +54,7 @@ func (u *Usage) Sum(r *rules.Rule, req *policy.Request, d *policy.Decision) bool
 		return false
 	}
 	if tier := u.storedTier(r, req); tier == "" && r.Policy.BillsKey(req) {
-		m.AddRequests(r.Policy.Name, req.Key, max(req.Cost, 1))
+		m.AddRequests(r.Policy.UsageName(), req.Key, max(req.Cost, 1))
 	} else {
 		addSums(m, r, req, tier)
 	}
@@ -71,7 +71,7 @@ func addSums(m *meter.Meter, r *rules.Rule, req *policy.Request, storedTier stri
 		r.Set.CountsOf(p.Name).NoSubject.Add(1)
 	}
 	b.Tier = cmp.Or(storedTier, b.Tier)
-	s, requests := meter.Series{Policy: p.Name, Subject: b.Subject, Tier: b.Tier, Model: b.Model}, requestsOf(req)
+	s, requests := meter.Series{Policy: p.UsageName(), Subject: b.Subject, Tier: b.Tier, Model: b.Model}, requestsOf(req)
 	for _, s.Unit = range p.MeteredUnits() {
 		var amount int64
 		if amount, s.Money = p.Amount(&b, s.Unit, requests, req.Costs); amount > 0 {
@@ -327,7 +327,7 @@ func (u *Usage) billingNumber(number uint64, bills []rules.Billed, req *policy.R
 		} else {
 			text, _ = b.Policy.AppendKey(text, req) // without a key, the subject tells customers apart
 		}
-		text = fmt.Appendf(text, "%q%q", b.Policy.Name, b.Subject)
+		text = fmt.Appendf(text, "%q%q", b.Policy.StoredName(), b.Subject)
 	}
 	return xxhash.Sum64(text)
 }
@@ -361,13 +361,24 @@ func consumedBy(req *policy.Request, d *policy.Decision) consumed {
 	return c
 }
 
+// billedAs returns c for a policy whose usage events have the given name.
+func (c consumed) billedAs(policyName, name string) consumed {
+	if c.Overage == policyName {
+		c.Overage = name
+	} else {
+		c.Overage = ""
+	}
+	return c
+}
+
 // appendUses appends what one policy meters of a request.
 func appendUses(uses []meter.Use, b *rules.Billed, c consumed) []meter.Use {
 	p := b.Policy
+	c = c.billedAs(p.Name, p.UsageName())
 	c.isPriceGuessed = p.GuessesPrice(&b.Bill, c.Requests, c.Tokens)
 	for _, unit := range p.MeteredUnits() {
 		amount, money := p.Amount(&b.Bill, unit, c.Requests, c.Tokens)
-		uses = c.appendUse(uses, p.Name, &b.Bill, unit, amount, money, p.Usage.PerRequest)
+		uses = c.appendUse(uses, p.UsageName(), &b.Bill, unit, amount, money, p.Usage.PerRequest)
 	}
 	return uses
 }
