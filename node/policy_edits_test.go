@@ -170,7 +170,7 @@ func (s *shop) holdings(f *planFile) map[string]string {
 			}
 			if p, _ := s.Policies().Policy(applied.Policy); p.Usage != nil {
 				bill, _ := p.Bill(&req)
-				all[tenant+" bill"] = fmt.Sprint(p.Name, " ", bill.Subject, p.MeteredUnits())
+				all[tenant+" bill"] = fmt.Sprint(p.UsageName(), " ", bill.Subject, p.MeteredUnits())
 			}
 			u, err := s.Usage(s.t.Context(), requestOfCustomer(applied.Policy, tenant))
 			s.must(err)
@@ -233,7 +233,7 @@ func TestLossChecks(t *testing.T) {
 				_, err := s.Apply(t.Context(), "f", newFile().String())
 				s.must(err)
 				_, err = s.ApplyForced(policy.WithLossCheck(t.Context()), "f", f.String())
-				want := hasCustomers && slices.Contains(refused, edit.name)
+				want := hasCustomers && slices.Contains(refused, edit.name) || edit.name == "rename the policy" // it is billed
 				if errors.Is(err, policy.ErrLoss) != want || (s.Policies().Text() != f.String()) != want {
 					t.Errorf("%s, customers %v: got %v", edit.name, hasCustomers, err)
 				}

@@ -42,7 +42,8 @@ func TestSourcePassesTheGuard(t *testing.T) {
 		{"api: {key: [user]", "api: {key: [tenant]", "discard: [api]"},
 		{"short:", "brief:", ""},
 		{"5/month", "4/month", ""},
-		{", {name: wallet, credits: 23}", "", ""},
+		{", {name: wallet, credits: 23}", "", "discard: [api/wallet]"},
+		{"\n  short: {key: [user], limits: {requests: 9/s}}", "", ""},
 		{"policies:\n  api:", "discard: [api]\npolicies:\n  v2:", ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -108,6 +109,9 @@ func TestEditDisplacesRevision(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := editFile(t, nodes[1], firstPlans); err != nil { // it is only read again
+			t.Fatal(err)
+		}
+		if err := editFile(t, nodes[2], "# a comment\n"+strings.Replace(firstPlans, "[user]", `[ "user" ]`, 1)); err != nil {
 			t.Fatal(err)
 		}
 		wantRate("50/s", SourceApplied)

@@ -247,8 +247,8 @@ var ErrLoss = errors.New("nothing was applied, because the edit detaches what cu
 
 type lossCheckKey struct{}
 
-// WithLossCheck returns a context that makes a node's Apply refuse a rename, a lowering of credits, or a
-// change of a key, unit or position, if that detaches the durable usage or the stored settings of some key.
+// WithLossCheck returns a context that makes a node's Apply and Withdraw refuse an edit that detaches the
+// quota, the balance or the stored settings of some key, unless it is a plain removal.
 func WithLossCheck(ctx context.Context) context.Context {
 	return context.WithValue(ctx, lossCheckKey{}, true)
 }

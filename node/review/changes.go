@@ -21,11 +21,15 @@ type Loss struct {
 	Tier string
 }
 
-// Discard returns the entry of a file's "discard" that accepts the loss.
+// Discard returns the entry of a file's "discard" that accepts the loss, or "" if none does.
 func (l Loss) Discard() string {
 	switch {
 	case l.Kind == CustomersChanged:
 		return "customers"
+	case l.Kind == accessEnded && l.Policy == "":
+		return "api_keys"
+	case l.Kind == eventsRenamed:
+		return ""
 	case l.Kind == TierRenamed:
 		return l.Name
 	case l.Name != "":
@@ -34,12 +38,16 @@ func (l Loss) Discard() string {
 	return l.Policy
 }
 
-// Guarded returns the losses for which a node refuses an edit, if a key has that state. It omits plain
-// removals, and what the edit adds to "discard". An entry that stays in the file accepts no later loss.
-func Guarded(losses []Loss, before, after *policy.Set) []Loss {
+// IsCertain reports whether a guarded loss is refused whatever the keys have.
+func (l Loss) IsCertain() bool { return l.Kind == accessEnded || l.Kind == eventsRenamed }
+
+// Guarded returns the losses for which a node refuses an edit, if a key has that state. It omits what the
+// edit adds to "discard", and plain removals. isWritten is false if after is not an edit of before, but
+// takes its place, as in a withdrawal. Then no removal is plain.
+func Guarded(name string, before, after *policy.Set, isWritten bool) []Loss {
 	isAdded := func(name string) bool { return after.Discards(name) && !before.Discards(name) }
-	return slices.DeleteFunc(slices.Clone(losses), func(l Loss) bool {
-		return l.Kind == OtherLoss || isAdded(l.Discard()) || isAdded(l.Policy)
+	return slices.DeleteFunc(compare(name, before, after, isWritten).losses, func(l Loss) bool {
+		return l.Kind == OtherLoss || l.Discard() != "" && (isAdded(l.Discard()) || isAdded(l.Policy))
 	})
 }
 
@@ -49,9 +57,9 @@ type LossKind uint8
 const (
 	// OtherLoss is a plain removal, or a change of conditions, billing or authentication.
 	OtherLoss LossKind = iota
-	// LimitMoved is a durable limit without a name whose position has given it another one.
+	// LimitMoved is a limit whose name has passed to another, because unnamed limits are named by position.
 	LimitMoved
-	// LimitChanged is any other rename of a limit, a change of its unit, or lowered credits.
+	// LimitChanged is any other limit that is detached, a change of its unit, or lowered credits.
 	LimitChanged
 	// KeysChanged is a change of a policy's name, key or store.
 	KeysChanged
@@ -59,6 +67,8 @@ const (
 	TierRenamed
 	// CustomersChanged is a change of the attribute that selects customer records.
 	CustomersChanged
+	accessEnded   // billing or required API keys end, and nobody has written that
+	eventsRenamed // usage events get a type that nobody has written
 )
 
 // Changes returns what replacing the policies before with after would detach, in source order. It
@@ -69,22 +79,21 @@ const (
 // plainly the same or wider in any spelling: a changed "when", a wider "exempt" or "not", or a policy
 // that replaces it for more requests.
 func Changes(name string, before, after *policy.Set) []Loss {
-	return compare(name, before, after).losses
+	return compare(name, before, after, true).losses
 }
 
-func compare(name string, before, after *policy.Set) *comparison {
+func compare(name string, before, after *policy.Set, isWritten bool) *comparison {
 	c := &comparison{
 		file: name, before: sourceOf(before, before.Text()), after: sourceOf(after, after.Text()),
-		seen: map[policy.Problem]int{}, lostTiers: map[string]bool{}, added: map[string]string{},
+		seen: map[policy.Problem]int{}, lostTiers: map[string]bool{}, isWritten: isWritten,
 	}
 	oldNames, newNames := before.Names(), after.Names()
 	for _, name := range newNames {
 		q := c.after.find(name)
 		p := before.Successor(q)
 		c.compareReplaces(p, q)
-		if p == nil {
-			c.added[keyText(q)] = name
-		}
+		c.compareEvents(p, q)
+		c.findAdded(p, q)
 	}
 	for _, name := range oldNames {
 		p := c.before.find(name)
@@ -94,7 +103,6 @@ func compare(name string, before, after *policy.Set) *comparison {
 			continue
 		}
 		c.compareKeys(p, q)
-		c.compareStores(p, q)
 		c.comparePlans(p, q)
 		c.compareBilling(p, q)
 		c.compareScopes(p, q)
@@ -118,18 +126,31 @@ func compare(name string, before, after *policy.Set) *comparison {
 type comparison struct {
 	file          string
 	before, after *source
-	added         map[string]string // a new policy for each keyText
+	isWritten     bool // see Guarded
+	addsLimit     bool // the edit adds a limit, or gives one another key
+	addsProtected bool // that limit is protected
 	lostTiers     map[string]bool
 	seen          map[policy.Problem]int // indexes in losses
 	losses        []Loss
 	sideEffects   []policy.Problem
 }
 
+// unlessPlain returns kind, or OtherLoss for a plain removal: one that somebody has written, and that
+// cannot be half of a rename or a move.
+func (c *comparison) unlessPlain(kind LossKind, mayBeMove bool) LossKind {
+	if c.isWritten && !mayBeMove {
+		return OtherLoss
+	}
+	return kind
+}
+
 // reportf completes l with the position of path in the new file, and adds it once.
 func (c *comparison) reportf(l Loss, path []string, format string, args ...any) {
 	at := c.after.doc().find(path...)
 	l.Problem = policy.Problem{File: c.file, Line: at.Line, Column: at.Column, Text: fmt.Sprintf(format, args...)}
-	l.Text = c.heading(l) + l.Text
+	if l.Policy != "" {
+		l.Text = fmt.Sprintf("policy %q: %s", l.Policy, l.Text)
+	}
 	i, isRepeated := c.seen[l.Problem]
 	if !isRepeated {
 		c.seen[l.Problem] = len(c.losses)
@@ -139,32 +160,11 @@ func (c *comparison) reportf(l Loss, path []string, format string, args ...any) 
 	}
 }
 
-// heading names the policy of l. Scripts may match the text for dropped credits.
-func (c *comparison) heading(l Loss) string {
-	if l.Policy == "" {
-		return ""
-	}
-	if name := creditName(c.before.find(l.Policy)); name != "" {
-		p := c.before.find(l.Policy)
-		if q := c.after.Successor(p); q == nil || (l.Name == name && q.StoredLimitName(creditName(q)) != p.StoredLimitName(name)) {
-			return fmt.Sprintf("the file drops the credit limit %s of policy %s: ", name, l.Policy)
-		}
-	}
-	return fmt.Sprintf("policy %q: ", l.Policy)
-}
-
-func creditName(p *policy.Policy) string {
-	if i := p.CreditLimit(); i >= 0 {
-		return p.Limits[i].Name
-	}
-	return ""
-}
-
 func keyText(p *policy.Policy) string { return "[" + strings.Join(p.Key, ", ") + "]" }
 
 // stateOf lists what is stored under the keys of p.
 func stateOf(p *policy.Policy) (all []string) {
-	if hasLimit(p, isDurable) {
+	if hasLimit(p, isProtected) {
 		all = append(all, "usage")
 	}
 	if p.CreditLimit() >= 0 {
@@ -179,11 +179,11 @@ func stateOf(p *policy.Policy) (all []string) {
 	return all
 }
 
-// enumerate joins at least one word, as in "a, b and c".
+// enumerate joins words, as in "a, b and c".
 func enumerate(words []string) string {
 	last := len(words) - 1
-	if last == 0 {
-		return words[0]
+	if last < 1 {
+		return strings.Join(words, "")
 	}
 	return strings.Join(words[:last], ", ") + " and " + words[last]
 }
@@ -191,42 +191,75 @@ func enumerate(words []string) string {
 func (c *comparison) reportVanished(p *policy.Policy) {
 	state := stateOf(p)
 	if p.Usage != nil {
-		state = append(state, "billing")
+		c.reportUnbilled(p, []string{"policies"})
 	}
-	switch successor := c.added[keyText(p)]; {
-	case len(state) == 0:
-	case successor != "":
-		c.reportf(Loss{Kind: KeysChanged, Policy: p.Name}, []string{"policies", successor},
-			"the policy is gone, and the new policy %q does not inherit its %s: if that is a rename, "+
-				"write formerly: %s in it",
-			successor, enumerate(state), yamlName(p.StoredName()))
-	default:
-		c.reportf(Loss{Policy: p.Name}, []string{"policies"},
-			"the policy is removed, which detaches its %s: unless that is intended, restore it", enumerate(state))
+	if len(state) == 0 {
+		return
+	}
+	// Without protected limits, p has only overrides, which any new limit could have been meant to keep.
+	mayBeMove := p.CreditLimit() >= 0 || c.addsProtected || c.addsLimit && !hasLimit(p, isProtected)
+	c.reportf(Loss{Kind: c.unlessPlain(KeysChanged, mayBeMove), Policy: p.Name}, []string{"policies"},
+		"the policy is removed, which detaches its %s: restore it, or if it is renamed, write formerly: %s in it",
+		enumerate(state), yamlName(p.StoredName()))
+}
+
+func (c *comparison) reportUnbilled(p *policy.Policy, path []string) {
+	c.reportf(Loss{Kind: c.unlessPlain(accessEnded, false), Policy: p.Name}, path,
+		`its requests are no longer billed: unless that is intended, restore "usage"`)
+}
+
+// compareEvents reports each billed policy whose type of events may give way to that of q. p is nil if q is new.
+func (c *comparison) compareEvents(p, q *policy.Policy) {
+	if q.Usage == nil || q.Usage.Name != "" {
+		return
+	}
+	wasBilled := p != nil && p.Usage != nil
+	for _, name := range c.before.Names() {
+		old := c.before.find(name)
+		now := c.after.Successor(old)
+		mayContinue := old == p || !wasBilled && (now == nil || now.Usage == nil)
+		if old.Usage != nil && mayContinue && old.UsageName() != q.Name {
+			c.reportf(Loss{Kind: eventsRenamed, Policy: name}, pathIn(q, "usage"), "its events of the types %s_* end, "+
+				"and policy %q sends %[2]s_*, which receivers may ignore: write usage: {name: %s} there to keep the types, "+
+				"or usage: {name: %s}", old.UsageName(), q.Name, yamlName(old.UsageName()), yamlName(q.Name))
+		}
 	}
 }
 
 // extends reports whether a part of a key has at most gained alternatives at its end.
 func extends(before, after string) bool { return strings.HasPrefix(after+"|", before+"|") }
 
-func (c *comparison) compareKeys(p, q *policy.Policy) {
-	state := stateOf(p)
-	if len(state) == 0 {
-		return
-	}
-	loss := Loss{Kind: KeysChanged, Policy: p.Name}
+// keyChange describes how the keys or the store of q differ from those of p, and where. text is "" if they do not.
+func keyChange(p, q *policy.Policy) (path []string, text string) {
+	state := enumerate(stateOf(p))
 	if !slices.EqualFunc(p.Key, q.Key, extends) {
-		c.reportf(loss, pathIn(q, "key"), "its key changes to %s, so keys whose values differ lose their %s: "+
-			"keep key: %s, and add a policy for the new key", keyText(q), enumerate(state), keyText(p))
-		return
+		return pathIn(q, "key"), fmt.Sprintf("its key changes to %s, so keys whose values differ lose their %s: "+
+			"keep key: %s, and add a policy for the new key", keyText(q), state, keyText(p))
 	}
 	for _, name := range alternatives(strings.Join(p.Key, "|")) {
 		if was, is := maskText(p.Attribute(name)), maskText(q.Attribute(name)); was != is {
-			c.reportf(loss, []string{"attributes", name}, "%q in its key changes from %s to %s, so addresses can lose "+
-				"their %s: restore the attribute, or set their overrides again", name, was, is, enumerate(state))
+			return []string{"attributes", name}, fmt.Sprintf("%q in its key changes from %s to %s, so addresses can lose "+
+				"their %s: restore the attribute, or set their overrides again", name, was, is, state)
 		}
 	}
-	if p.BlockFor > 0 && q.BlockFor == 0 {
+	const remedy = "restore the setting, or change it when the period renews"
+	switch was, is := hasLimit(p, isStrict), hasLimit(q, isStrict); {
+	case !hasLimit(q, isEnforced):
+	case is && !was:
+		return pathIn(q, "consistency"), "it becomes strict, so usage starts from zero in Redis, and stored " +
+			"overrides no longer apply: move them into the file, and switch when the period renews"
+	case was && !is:
+		return pathIn(q, "consistency"), "it is no longer strict, so it loses the usage in Redis: " + remedy
+	case max(p.Strict.Shards, 1) != max(q.Strict.Shards, 1), p.Strict.Approximate != q.Strict.Approximate:
+		return pathIn(q, "strict"), "its shards or its store change, so it loses the usage in Redis: " + remedy
+	}
+	return nil, ""
+}
+
+func (c *comparison) compareKeys(p, q *policy.Policy) {
+	if path, text := keyChange(p, q); text != "" && len(stateOf(p)) > 0 {
+		c.reportf(Loss{Kind: KeysChanged, Policy: p.Name}, path, "%s", text)
+	} else if p.BlockFor > 0 && q.BlockFor == 0 {
 		c.reportf(Loss{Policy: p.Name, Name: "block_for"}, pathIn(q),
 			"block_for is removed, so its bans no longer apply: unless that is intended, restore it")
 	}
@@ -238,23 +271,6 @@ func maskText(a policy.Attribute) string {
 		return "single addresses"
 	}
 	return fmt.Sprintf("{ipv4: %d, ipv6: %d}", cmp.Or(a.IPv4, 32), cmp.Or(a.IPv6, 64))
-}
-
-func (c *comparison) compareStores(p, q *policy.Policy) {
-	if len(stateOf(p)) == 0 || !hasLimit(q, isEnforced) {
-		return
-	}
-	const remedy = "restore the setting, or change it when the period renews"
-	loss := Loss{Kind: KeysChanged, Policy: p.Name}
-	switch was, is := hasLimit(p, isStrict), hasLimit(q, isStrict); {
-	case is && !was:
-		c.reportf(loss, pathIn(q, "consistency"), "it becomes strict, so usage starts from zero in Redis, and stored "+
-			"overrides no longer apply: move them into the file, and switch when the period renews")
-	case was && !is:
-		c.reportf(loss, pathIn(q, "consistency"), "it is no longer strict, so it loses the usage in Redis: "+remedy)
-	case max(p.Strict.Shards, 1) != max(q.Strict.Shards, 1), p.Strict.Approximate != q.Strict.Approximate:
-		c.reportf(loss, pathIn(q, "strict"), "its shards or its store change, so it loses the usage in Redis: "+remedy)
-	}
 }
 
 func (c *comparison) compareBilling(p, q *policy.Policy) {
@@ -271,7 +287,7 @@ func (c *comparison) compareBilling(p, q *policy.Policy) {
 	}
 	path := pathIn(q, "usage")
 	if q.Usage == nil {
-		c.reportf(loss, path, `its requests are no longer billed: unless that is intended, restore "usage"`)
+		c.reportUnbilled(p, path)
 		return
 	}
 	if was, is := p.SubjectAttribute(), q.SubjectAttribute(); !extends(was, is) {
@@ -301,10 +317,7 @@ func (c *comparison) compareUnits(p, q *policy.Policy) {
 // compareTiers reports the tiers that only conditions or the ranking have mentioned.
 func (c *comparison) compareTiers() {
 	before, after := c.before.TierLabels(), c.after.TierLabels()
-	kind := OtherLoss
-	if len(tiersWithout(after, before)) > 0 {
-		kind = TierRenamed
-	}
+	kind := c.unlessPlain(TierRenamed, len(tiersWithout(after, before)) > 0)
 	for _, tier := range tiersWithout(before, after) {
 		if !c.lostTiers[tier] {
 			c.reportf(Loss{Kind: kind, Name: tier}, []string{"tiers"}, "the policies no longer mention tier %q, which "+
@@ -330,16 +343,21 @@ func without(all, sorted []string) []string {
 
 func (c *comparison) compareAPIKeys() {
 	path := []string{"api_keys"}
-	switch was, is := c.before.APIKeys(), c.after.APIKeys(); {
+	was, is := c.before.APIKeys(), c.after.APIKeys()
+	var ended Loss
+	if was != nil && was.Required {
+		ended.Kind = c.unlessPlain(accessEnded, false)
+	}
+	switch {
 	case was == nil || was.Shadow:
 	case is == nil || is.Shadow:
-		c.reportf(Loss{}, path, "API keys are no longer verified, so callers choose their own user, tenant and tier: "+
+		c.reportf(ended, path, "API keys are no longer verified, so callers choose their own user, tenant and tier: "+
 			`unless that is intended, restore "api_keys"`)
+	case was.Required && !is.Required:
+		c.reportf(ended, path, "API keys are no longer required: unless that is intended, write required: true")
 	case was.Attribute != is.Attribute:
 		c.reportf(Loss{}, path, "API keys are no longer read from %q: keep that attribute until all callers send %q",
 			was.Attribute, is.Attribute)
-	case was.Required && !is.Required:
-		c.reportf(Loss{}, path, "API keys are no longer required: unless that is intended, write required: true")
 	}
 }
 
@@ -348,10 +366,7 @@ func (c *comparison) compareCustomers() {
 	if was == "" || was == is {
 		return
 	}
-	loss := Loss{Kind: CustomersChanged}
-	if is == "" {
-		loss.Kind = OtherLoss
-	}
+	loss := Loss{Kind: c.unlessPlain(CustomersChanged, is != "")}
 	c.reportf(loss, []string{"customers"}, "customer records are no longer found by %q, so customers lose their tiers, "+
 		"billing days and suspensions: write customers: {attribute: %s}", was, yamlName(was))
 }

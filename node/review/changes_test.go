@@ -1,6 +1,7 @@
 package review_test
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -35,15 +36,15 @@ api_keys: {required: true}
 	for _, c := range []struct{ from, to, want string }{
 		{"100/month", "5/day", ""},
 		{"{quota: 100", "{name: api, quota: 100", ""},
-		{"{rate: 1/s}, {rate: 9/min}", "{rate: 60/min}, {rate: 500/h}", ""},
+		{"{rate: 1/s}, {rate: 9/min}", "{rate: 60/min}, {rate: 500/h}", "write name: login-2 on the rate of line 9"},
 		{"{ipv6: 64}", "{ipv4: 32}", ""},
 		{"credits: 5", "credits: 6", ""},
 		{"{pro:", "{gold: {unlimited: true}, pro:", ""},
-		{"{credits", "{rate: 1/s}, {credits", "f:11:47: the file drops the credit limit wallet of policy wallet: " +
-			`the credit limit "wallet" is now named "wallet-2", ` +
-			"which detaches its balances: write name: wallet on line 11, and give the rate that has taken this name another one"},
-		{"{rate: 1/s}, {rate: 9/min}", "{rate: 8/min}, {rate: 2/s}", `"login-2" is now named "login"`},
-		{"{rate: 1/s}, ", "", "its name passes to this rate"},
+		{"{credits", "{rate: 1/s}, {credits", `f:11:34: policy "wallet": unnamed limits are named by position, so this rate ` +
+			`takes the name and the balances of the credit limit "wallet": ` +
+			"write name: wallet on the credit limit of line 11 and a name on each other limit"},
+		{"{rate: 1/s}, {rate: 9/min}", "{rate: 8/min}, {rate: 2/s}", "name: login-2 on the rate of line 9, name: login on"},
+		{"{rate: 1/s}, ", "", "write name: login-2 on the rate"},
 		{"{pro:", "{gold: {limits: [{rate: 1/s}, {quota: 5/month}]}, pro:", "write name: api on it"},
 		{"[{credits: 5}]", "{requests: {credits: 5}}", "write formerly: wallet"},
 		{"credits: 5", "credits: 2", "every existing balance loses 3"},
@@ -66,6 +67,45 @@ api_keys: {required: true}
 	}
 	if got := review.Changes("f", setOf(t, file), nil); len(got) != 6 {
 		t.Errorf("without policies: %v", got)
+	}
+}
+
+func TestGuarded(t *testing.T) {
+	const file = `version: 1
+api_keys: {required: true}
+policies:
+  api: {key: [tenant], usage: true, limits: [{name: pace, rate: 9/s}, {name: plan, quota: 100/month}]}
+  login: {key: [ip], limits: [{name: tries, rate: 5/h}]}
+  wallet: {key: [tenant], limits: [{name: pace, rate: 9/s}, {name: balance, credits: 0}]}
+  list: {key: [tenant], limits: [{quota: 5/day}, {quota: 50/month}]}
+`
+	const plan, balance = ", {name: plan, quota: 100/month}]}", ", {name: balance, credits: 0}]}"
+	for _, c := range []struct{ from, to, written, unwritten string }{ // the entries of discard, and "-" for none
+		{plan, "]}", "", "api/plan"},
+		{plan, "]}\n  new: {key: [tenant], limits: [{rate: 1/s}]}", "", "api/plan"},
+		{plan, "]}\n  new: {key: [tenant], limits: [{quota: 1/day}]}", "api/plan", "api/plan"},
+		{balance, "]}", "wallet/balance", "wallet/balance"},
+		{"name: tries", "name: attempts", "login/tries", "login/tries"},
+		{"{quota: 5/day}, ", "", "list/list-2 list/list", "list/list-2 list/list"},
+		{"5/day", "9/week", "", ""},
+		{"api_keys: {required: true}", "", "", "api_keys"},
+		{"api_keys: {required: true}", "discard: [api_keys]", "", ""},
+		{" usage: true,", "", "", "api"},
+		{"  api: {", "  public: {formerly: api, ", "-", "-"},
+		{"policies:\n  api: {", "discard: [api]\npolicies:\n  public: {", "-", "-"},
+		{"api: {key: [tenant], usage: true", "public: {formerly: api, key: [tenant], usage: {name: api}", "", ""},
+		{"api: {key: [tenant], usage: true", "public: {formerly: api, key: [tenant], usage: {name: public}", "", ""},
+		{"  login: {", "  login: {usage: true, ", "", ""},
+	} {
+		for isWritten, want := range map[bool]string{true: c.written, false: c.unwritten} {
+			var got []string
+			for _, l := range review.Guarded("f", setOf(t, file), setOf(t, strings.Replace(file, c.from, c.to, 1)), isWritten) {
+				got = append(got, cmp.Or(l.Discard(), "-"))
+			}
+			if strings.Join(got, " ") != want {
+				t.Errorf("%q to %q, written %v: got %q, want %q", c.from, c.to, isWritten, got, want)
+			}
+		}
 	}
 }
 

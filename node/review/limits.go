@@ -137,13 +137,18 @@ func (l limit) state() string {
 	switch {
 	case l.Credits:
 		return "balances"
-	case isDurable(l.Limit):
+	case isProtected(l.Limit):
 		return "usage and overrides"
 	}
 	return "overrides"
 }
 
 func isDurable(l *policy.Limit) bool { return !l.InFlight && !l.Shadow && l.IsDurable() }
+
+// isProtected reports whether the usage of l must survive edits: that of quotas, and of limits that never refill.
+func isProtected(l *policy.Limit) bool {
+	return isDurable(l) && (l.Algorithm == bucket.CalendarWindow || l.Credits || l.NeverRefills())
+}
 
 func isEnforced(l *policy.Limit) bool { return !l.Shadow }
 

@@ -9,10 +9,10 @@ import (
 )
 
 // The methods of this file report the edits that take requests away from a policy that bills them or
-// counts them durably.
+// counts them in a protected limit.
 
-// isAccounted reports whether p bills requests or counts them durably.
-func isAccounted(p *policy.Policy) bool { return p.Usage != nil || hasLimit(p, isDurable) }
+// isAccounted reports whether p bills requests or has a protected limit.
+func isAccounted(p *policy.Policy) bool { return p.Usage != nil || hasLimit(p, isProtected) }
 
 // accountedThrough returns the accounted policies that decide the requests of p, and remain after the edit.
 func (c *comparison) accountedThrough(p *policy.Policy) (all []*policy.Policy) {
@@ -64,10 +64,9 @@ func keyIsPresent(p *policy.Policy) policy.Condition {
 	return present
 }
 
-// compareLimitScopes compares the conditions of a limit and of its successor.
+// compareLimitScopes compares the conditions of a limit and of its namesake.
 func (c *comparison) compareLimitScopes(p *policy.Policy, loss Loss, was, is limit) {
-	if isDurable(was.Limit) && !c.coversSpellings(is.When, c.both(c.scopeOf(p), was.When)) {
-		loss.Kind = OtherLoss
+	if isProtected(was.Limit) && !c.coversSpellings(is.When, c.both(c.scopeOf(p), was.When)) {
 		c.reportf(loss, is.path("when"), `the %s %q no longer counts some requests, because its "when" may match fewer: `+
 			"unless that is intended, keep the former condition", was.kind(), was.Name)
 	}

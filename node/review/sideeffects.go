@@ -14,7 +14,7 @@ import (
 // fail no command. They are higher credits, another "starts" or zone of a quota, removed weights or
 // prices, and another "by" in either.
 func SideEffects(name string, before, after *policy.Set) []policy.Problem {
-	return compare(name, before, after).sideEffects
+	return compare(name, before, after, true).sideEffects
 }
 
 // notef adds a side effect once, at the position of path in the new file.
@@ -26,7 +26,7 @@ func (c *comparison) notef(path []string, format string, args ...any) {
 	}
 }
 
-// noteLimit compares a limit with a successor that keeps its state.
+// noteLimit compares a limit with its namesake, which keeps its state.
 func (c *comparison) noteLimit(p, q *policy.Policy, was, is limit) {
 	if was.Credits && is.Burst > was.Burst {
 		c.notef(is.path("credits"), "policy %q: credits rise from %s to %s, so every existing balance gains %s: "+

@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"net/http"
 	"strconv"
 
@@ -21,7 +22,7 @@ func (a *Admin) policyRoutes() []web.Route {
 		web.Post("/v1/policies/explain", medium, a.explain, access.Read),
 		web.Post("/v1/policies/apply", maxPolicyFile, a.apply),
 		web.Post("/v1/policies/rollback", medium, a.rollback),
-		web.Post("/v1/policies/withdraw", medium, action(a.Node.Withdraw)),
+		web.Post("/v1/policies/withdraw", medium, a.withdraw),
 	}
 }
 
@@ -76,14 +77,23 @@ type ApplyRequest struct {
 	RefuseLoss *string `json:"refuse_loss,omitempty"`
 }
 
-func (a *Admin) apply(r *http.Request, in *ApplyRequest) (out node.Applied, err error) {
-	ctx, name := r.Context(), cmp.Or(in.Name, "policies")
-	switch refused := *cmp.Or(in.RefuseLoss, new("settings")); refused {
+// lossCheck returns the context of r, with the check that the field refuse_loss selects.
+func lossCheck(r *http.Request, refuseLoss *string) (context.Context, error) {
+	switch refused := *cmp.Or(refuseLoss, new("settings")); refused {
 	case "none":
+		return r.Context(), nil
 	case "usage", "settings":
-		ctx = policy.WithLossCheck(ctx)
+		return policy.WithLossCheck(r.Context()), nil
 	default:
-		return out, invalid(`refuse_loss is %.40q, want "none", "usage" or "settings"`, refused)
+		return nil, invalid(`refuse_loss is %.40q, want "none", "usage" or "settings"`, refused)
+	}
+}
+
+func (a *Admin) apply(r *http.Request, in *ApplyRequest) (out node.Applied, err error) {
+	name := cmp.Or(in.Name, "policies")
+	ctx, err := lossCheck(r, in.RefuseLoss)
+	if err != nil {
+		return out, err
 	}
 	if in.Text == nil {
 		return out, invalid(`text is missing: want {"name": FILENAME, "text": POLICIES}`)
@@ -129,4 +139,17 @@ func (a *Admin) rollback(r *http.Request, in *RollbackRequest) (node.Applied, er
 		return a.Node.RollbackForced(r.Context(), uint64(in.Number))
 	}
 	return a.Node.Rollback(r.Context(), uint64(in.Number))
+}
+
+// WithdrawRequest is the body of POST /v1/policies/withdraw.
+type WithdrawRequest struct {
+	RefuseLoss *string `json:"refuse_loss,omitempty"`
+}
+
+func (a *Admin) withdraw(r *http.Request, in *WithdrawRequest) (node.Applied, error) {
+	ctx, err := lossCheck(r, in.RefuseLoss)
+	if err != nil {
+		return node.Applied{}, err
+	}
+	return a.Node.Withdraw(ctx)
 }

@@ -324,11 +324,13 @@ operations:
     id: withdrawPolicies
     tag: Policies
     summary: Withdraw the applied policies
-    description: Each node returns to the policies of its own source, such as its file.
+    description: >-
+      Each node returns to the policies of its own source, such as its file. Returns 409 if that would detach state,
+      or end billing or required API keys.
     parameters: [*reason]
-    body: Empty
+    body: WithdrawRequest
     returns: Applied
-    errors: [400, 413, 415]
+    errors: [400, 409, 413, 415]
 
   GET /v1/limits:
     id: listOverrides

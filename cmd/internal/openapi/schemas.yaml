@@ -274,7 +274,7 @@ written:
       text: {type: string, description: The policy file in YAML or JSON.}
       name: {type: string, description: The file name to use in messages. The default is `policies`.}
       force: &force {type: boolean, description: Apply even if some members do not support all fields.}
-      refuse_loss:
+      refuse_loss: &refuse_loss
         type: string
         enum: [none, usage, settings]
         description: >-
@@ -291,6 +291,11 @@ written:
     additionalProperties: false
     properties:
       force: {type: boolean, description: Lets policies replace the limits in code that have their names.}
+  WithdrawRequest:
+    type: object
+    additionalProperties: false
+    properties:
+      refuse_loss: *refuse_loss
   PolicyHistory:
     type: object
     required: [node, editions]

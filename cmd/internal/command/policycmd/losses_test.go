@@ -9,11 +9,16 @@ import (
 	"github.com/drossel-dev/drossel/cmd/internal/command/commandtest"
 )
 
-const lostQuota = `the rate "api" is now named "api-2"`
+const lostQuota = `takes the name and the usage and overrides of the quota "api"`
 
 var editedFiles = map[string]string{
-	"old": commandtest.PoliciesWithRate("5/d"), "raised": commandtest.PoliciesWithRate("9/d"), "moved": commandtest.PoliciesWithRate("9/s}, {rate: 5/d"),
-	"named": commandtest.PoliciesWithRate("5/d, name: day"), "bad": "version: 1\npolicies: [",
+	"old": withLimits("{quota: 5/day}"), "raised": withLimits("{quota: 9/day}"),
+	"moved": withLimits("{rate: 9/s}, {quota: 5/day}"), "named": withLimits("{quota: 5/day, name: day}"),
+	"bad": "version: 1\npolicies: [",
+}
+
+func withLimits(limits string) string {
+	return "version: 1\npolicies:\n  api: {key: [user], limits: [" + limits + "]}\n"
 }
 
 func TestCommandsReportLosses(t *testing.T) {
@@ -25,16 +30,23 @@ func TestCommandsReportLosses(t *testing.T) {
 	run("policy diff missing old", cli.ExitUnknown)
 	run("policy diff moved", cli.ExitNo, lostQuota)
 	run("policy apply moved", cli.ExitYes, lostQuota)
-	run("policy withdraw", cli.ExitYes, `is now named "api"`)
+	run("policy withdraw", cli.ExitYes, "write name: api-2 on the quota")
 
 	run("check api ann", cli.ExitYes)
 	run("policy apply moved --dry-run", cli.ExitYes, lostQuota)
 	run("policy apply moved --force", cli.ExitNo, lostQuota, "--accept-loss")
 	run("policy apply moved --accept-loss", cli.ExitYes, lostQuota)
-	run("policy rollback", cli.ExitYes, `is now named "api"`)
+	run("policy rollback", cli.ExitYes, "write name: api-2 on the quota")
 	run("check api ann", cli.ExitYes, "3 of 5 left")
-	run("override set api ann --rate 7/d", cli.ExitYes)
-	run("policy apply named", cli.ExitNo, `is now named "day"`, "formerly: api", "discard: [api/api]")
+	run("policy apply named", cli.ExitNo, "is no longer enforced", "formerly: api", "discard: [api/api]")
+}
+
+func TestWithdrawalKeepsAPIKeys(t *testing.T) {
+	run := drossel.LiveNode(t, editedFiles["old"])
+	commandtest.Chdir(t, map[string]string{"keys": editedFiles["old"] + "api_keys: {required: true}\n"})
+	run("policy apply keys", cli.ExitYes)
+	run("policy withdraw", cli.ExitNo, "no longer verified", "discard: [api_keys]", "--accept-loss")
+	run("policy withdraw --accept-loss", cli.ExitYes, "use their own policies")
 }
 
 func TestScriptRestoresFormerFile(t *testing.T) {

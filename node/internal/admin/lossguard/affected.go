@@ -3,9 +3,9 @@ package lossguard
 import (
 	"context"
 	"errors"
-	"iter"
 	"slices"
 
+	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/engine/rules"
 	"github.com/drossel-dev/drossel/node/internal/settings/credits"
@@ -69,29 +69,26 @@ func find(set *policy.Set, name string) *policy.Policy {
 	return p
 }
 
-// limitsOf yields the enforced limits of p, and of its tiers and overrides.
-func limitsOf(p *policy.Policy) iter.Seq[*policy.Limit] {
-	return func(yield func(*policy.Limit) bool) {
-		for _, v := range p.Variants() {
-			for i := range v.Limits {
-				if !v.Limits[i].Shadow && !yield(&v.Limits[i]) {
-					return
-				}
+// limitsOf returns the enforced limits of p, and of its tiers and overrides.
+func limitsOf(p *policy.Policy) (all []*policy.Limit) {
+	for _, v := range p.Variants() {
+		for i := range v.Limits {
+			if !v.Limits[i].Shadow {
+				all = append(all, &v.Limits[i])
 			}
 		}
 	}
+	return all
 }
 
 func hasLimit(p *policy.Policy, is func(*policy.Limit) bool) bool {
-	for l := range limitsOf(p) {
-		if is(l) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(limitsOf(p), is)
 }
 
-func isDurable(l *policy.Limit) bool { return !l.InFlight && l.IsDurable() }
+// isProtected reports whether l is a quota, or never refills. The counts of other limits may always go.
+func isProtected(l *policy.Limit) bool {
+	return !l.InFlight && l.IsDurable() && (l.Algorithm == bucket.CalendarWindow || l.Credits || l.NeverRefills())
+}
 
 func (q *inquiry) isAffected(ctx context.Context, l review.Loss) bool {
 	p := find(q.before, l.Policy)
@@ -112,7 +109,8 @@ func (q *inquiry) isAffected(ctx context.Context, l review.Loss) bool {
 	if isRemoved(p.Tiers, next.Tiers, l.Name) && q.holdsTier(ctx, p, l.Name) {
 		return true
 	}
-	if isRemoved(p.Overrides, next.Overrides, l.Name) && (q.isUsed(p) || q.isCustomer(ctx, l.Name)) {
+	isNamed := func(c policy.Customer) bool { return c.ID == l.Name }
+	if isRemoved(p.Overrides, next.Overrides, l.Name) && (q.isUsed(p) || q.hasCustomer(ctx, isNamed)) {
 		return true
 	}
 	return q.holdsLimit(ctx, p, l.Name) && (l.Tier == "" || q.holdsTier(ctx, p, l.Tier))
@@ -129,16 +127,16 @@ func (q *inquiry) isUsed(p *policy.Policy) bool {
 	return q.decided[p.Name] || hasLimit(p, func(l *policy.Limit) bool { return q.buckets[anyBucket(p, l)] })
 }
 
-// hasUsage reports whether a key has durable usage of l. Redis is not searched, so it is taken to have some.
+// hasUsage reports whether a key has protected usage of l. Redis is not searched, so it is taken to have some.
 func (q *inquiry) hasUsage(p *policy.Policy, l *policy.Limit) bool {
-	return isDurable(l) && (l.Consistency == policy.Strict || q.buckets[usedBucket(p, l)])
+	return isProtected(l) && (l.Consistency == policy.Strict || q.buckets[usedBucket(p, l)])
 }
 
 func (q *inquiry) hasBans(p *policy.Policy) bool {
 	return p.BlockFor > 0 && (p.IsStrict() || q.buckets[activeBan(p)])
 }
 
-// isAccounting reports whether p has durable usage, or bills somebody.
+// isAccounting reports whether p has protected usage, or bills somebody.
 func (q *inquiry) isAccounting(ctx context.Context, p *policy.Policy) bool {
 	if hasLimit(p, func(l *policy.Limit) bool { return q.hasUsage(p, l) }) {
 		return true
@@ -146,8 +144,8 @@ func (q *inquiry) isAccounting(ctx context.Context, p *policy.Policy) bool {
 	if p.Usage == nil {
 		return false
 	}
-	// Without a durable limit, no trace of the requests survives a restart.
-	mayBeForgotten := q.isIdle && !hasLimit(p, isDurable)
+	// Without a protected limit, no trace of the requests need survive a restart.
+	mayBeForgotten := q.isIdle && !hasLimit(p, isProtected)
 	return q.isUsed(p) || (mayBeForgotten && (q.hasCustomers(ctx) || q.hasAPIKeys(ctx)))
 }
 
@@ -290,8 +288,4 @@ func (q *inquiry) hasCustomers(ctx context.Context) bool {
 	return q.once(question{about: "customers"}, func() bool {
 		return q.hasCustomer(ctx, func(policy.Customer) bool { return true })
 	})
-}
-
-func (q *inquiry) isCustomer(ctx context.Context, id string) bool {
-	return q.hasCustomer(ctx, func(c policy.Customer) bool { return c.ID == id })
 }

@@ -1,6 +1,7 @@
 package lossguard
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"maps"
@@ -17,12 +18,12 @@ import (
 // scanTimeout bounds an owner's scan for probesCall.
 const scanTimeout = 10 * time.Second
 
-// probesCall returns those of the probes that match a bucket.
+// probesCall returns those of the probes that match a bucket, followed by one with Scanned.
 var probesCall = cluster.Call[[]probe, []probe]{
 	Method: cluster.FindBuckets, Slow: true, OwnersOnly: true, Timeout: scanTimeout,
 }
 
-var errScanTimeout = errors.New("the scan of the buckets timed out")
+var errMissed = errors.New("some keys are moving between nodes, or their node is slow or of an older version")
 
 // A probe matches the buckets of the limit with Tag. At most one further criterion is set.
 type probe struct {
@@ -32,6 +33,8 @@ type probe struct {
 	// Count and Burst require these amounts, unless both are 0.
 	Count int64 `json:"count,omitempty"`
 	Burst int64 `json:"burst,omitempty"`
+	// Scanned has a byte for each partition, which is '1' if the node had that partition throughout its scan.
+	Scanned string `json:"scanned,omitempty"`
 }
 
 func anyBucket(p *policy.Policy, l *policy.Limit) probe { return probe{Tag: rules.LimitTag(p, l)} }
@@ -52,7 +55,7 @@ func (g *Guard) findBuckets(ctx context.Context, policies []*policy.Policy) (map
 	wanted := map[probe]bool{}
 	for _, p := range policies {
 		wanted[activeBan(p)] = true
-		for l := range limitsOf(p) {
+		for _, l := range limitsOf(p) {
 			wanted[anyBucket(p, l)] = true
 			wanted[usedBucket(p, l)] = true
 		}
@@ -63,11 +66,19 @@ func (g *Guard) findBuckets(ctx context.Context, policies []*policy.Policy) (map
 		}
 	}
 	replies, errs := probesCall.Gather(ctx, g.cl, slices.Collect(maps.Keys(wanted)))
-	found := map[probe]bool{}
+	found, scanned := map[probe]bool{}, map[int]bool{}
 	for _, matching := range replies {
 		for _, p := range matching {
 			found[p] = true
+			for part, mark := range p.Scanned {
+				if mark == '1' {
+					scanned[part] = true
+				}
+			}
 		}
+	}
+	if len(errs) == 0 && len(scanned) < g.cl.Partitions {
+		return found, errMissed
 	}
 	return found, errors.Join(slices.Collect(maps.Values(errs))...)
 }
@@ -87,15 +98,22 @@ func (g *Guard) serveProbes(_ protocol.Hello, probes []probe) (matching []probe,
 			}
 		}
 	}
-	began := time.Now()
-	for part := range g.cl.Partitions {
-		if time.Since(began) >= scanTimeout {
-			return nil, errScanTimeout
-		}
+	began, scanned := time.Now(), bytes.Repeat([]byte{'0'}, g.cl.Partitions)
+	for part := 0; part < g.cl.Partitions && time.Since(began) < scanTimeout; part++ {
+		hadPartition := g.holds(part)
 		g.owned.Balances(part, g.cl.Now(), visit)
 		g.owned.InactiveLevels(part, g.cl.Now(), visit)
+		if hadPartition && g.holds(part) {
+			scanned[part] = '1'
+		}
 	}
-	return matching, nil
+	return append(matching, probe{Scanned: string(scanned)}), nil
+}
+
+// holds reports whether this node decides a partition. One that is moving is closed, and seems empty.
+func (g *Guard) holds(part int) bool {
+	_, _, err := g.owned.EntryOf(part, bucket.ID{})
+	return err == nil && g.cl.MayDecide(part, g.cl.Now())
 }
 
 func (p probe) matches(l *bucket.Limit, left int64) bool {

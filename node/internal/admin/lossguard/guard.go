@@ -29,11 +29,11 @@ func New(cl *cluster.Cluster, owned *table.Table, store *keystore.Settings, coun
 	return g
 }
 
-// Check returns an error that wraps policy.ErrLoss if a key has the state that one of the losses detaches,
+// Check returns an error that wraps policy.ErrLoss if a loss is certain, if a key has the state that one detaches,
 // or if the search is incomplete. The losses are a result of review.Guarded.
 func (g *Guard) Check(ctx context.Context, before, after *policy.Set, losses []review.Loss) error {
 	q, err := g.inquire(ctx, before, after)
-	hits := slices.DeleteFunc(slices.Clone(losses), func(l review.Loss) bool { return !q.holdsState(ctx, l) })
+	hits := slices.DeleteFunc(slices.Clone(losses), func(l review.Loss) bool { return !l.IsCertain() && !q.holdsState(ctx, l) })
 	if len(hits) > 0 {
 		return edits.Refusal(hits, after, nil)
 	}
@@ -43,7 +43,7 @@ func (g *Guard) Check(ctx context.Context, before, after *policy.Set, losses []r
 	return nil
 }
 
-// holdsState reports whether a key has durable usage or stored settings that l detaches.
+// holdsState reports whether a key has protected usage or stored settings that l detaches.
 func (q *inquiry) holdsState(ctx context.Context, l review.Loss) bool {
 	p := find(q.before, l.Policy) // nil for a loss of the whole file
 	switch l.Kind {

@@ -89,6 +89,17 @@ func TestNoAnswerIsALoss(t *testing.T) {
 	})
 }
 
+func TestMovingPartitionIsALoss(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := startNodes(t, 2)
+		nodes[0].wantRefused(false, changed("api", "daily"))
+		for _, n := range nodes {
+			n.owned.Close(n.cl.Partitions - 1)
+		}
+		nodes[0].wantRefused(true, changed("api", "daily"))
+	})
+}
+
 func TestSearchEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

@@ -15,7 +15,7 @@ import (
 func Refusal(losses []review.Loss, after *policy.Set, doubt error) error {
 	var names []string
 	for _, l := range losses[:min(len(losses), maxLines)] {
-		if !slices.Contains(names, l.Discard()) {
+		if l.Discard() != "" && !slices.Contains(names, l.Discard()) {
 			names = append(names, l.Discard())
 		}
 	}
@@ -29,7 +29,10 @@ func Refusal(losses []review.Loss, after *policy.Set, doubt error) error {
 			names[i] = strconv.Quote(name)
 		}
 	}
-	lines := append(Lines(losses), remedy+"discard: ["+strings.Join(names, ", ")+"]")
+	lines := Lines(losses)
+	if len(names) > 0 {
+		lines = append(lines, remedy+"discard: ["+strings.Join(names, ", ")+"]")
+	}
 	if doubt != nil {
 		lines = append(lines, fmt.Sprintf("Perhaps no key has that state, but the search is incomplete: %v", doubt))
 	}

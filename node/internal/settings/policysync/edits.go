@@ -172,9 +172,8 @@ func (s *Syncer) reviewRevision(ctx context.Context, e *policy.Edition, set *pol
 	}
 	before, after := state.Set, set
 	r := revisionReview{before, after, review.Changes(name, before, after), review.SideEffects(name, before, after)}
-	if !policy.HasLossCheck(ctx) || e.Withdrawn || e.Back != 0 {
+	if !policy.HasLossCheck(ctx) || e.Back != 0 || e.Name == beforeFirst && e.Withdrawn { // a rollback
 		return r, nil
 	}
-	losses := state.Edits.WithoutUndone(review.Guarded(r.losses, before, after), before, after, time.Now())
-	return r, s.guard(ctx, before, after, losses)
+	return r, s.guard(ctx, before, after, s.guarded(name, before, after, !e.Withdrawn, true))
 }

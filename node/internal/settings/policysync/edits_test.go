@@ -91,7 +91,7 @@ func TestFindingsOfEdits(t *testing.T) {
 			}
 			edit(mistakenLimits, 1)
 			edit(mistakenLimits, 1)
-			if n := strings.Count(c.log.String(), "write name: api on line 1"); n != 1 {
+			if n := strings.Count(c.log.String(), "write name: api on the quota of line 1"); n != 1 {
 				t.Errorf("the remedy was logged %d times", n)
 			}
 			edit(originalLimits, 0)

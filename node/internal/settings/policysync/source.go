@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"reflect"
 	"sync"
 	"time"
 
@@ -44,7 +45,10 @@ func (s *Syncer) Deliver(ctx context.Context, own Policies) (displaces bool, err
 	state, digest := s.State(), Digest(own.Set.Text())
 	// The source has been edited, and the edit is newer than the revision that is in force now.
 	if d.digest != "" && d.digest != digest {
-		d.displaces = idOf(state.InForce())
+		d.displaces = revisionID{}
+		if !samePolicies(state.Own.Set, own.Set) {
+			d.displaces = idOf(state.InForce())
+		}
 	}
 	d.digest = digest
 	displaces = state.InForce() != nil && d.displaces == idOf(state.InForce())
@@ -54,7 +58,7 @@ func (s *Syncer) Deliver(ctx context.Context, own Policies) (displaces bool, err
 		if before == nil {
 			before = s.storedBefore(own.Set)
 		}
-		losses := s.guarded(name, before, own.Set)
+		losses := s.guarded(name, before, own.Set, !displaces || samePolicies(state.Own.Set, before), false)
 		if len(losses) > 0 && !s.isVouchedFor(ctx, digest) {
 			if err := s.guard(ctx, before, own.Set, losses); err != nil {
 				return false, err
@@ -64,19 +68,21 @@ func (s *Syncer) Deliver(ctx context.Context, own Policies) (displaces bool, err
 	return displaces, s.setOwn(own, displaces)
 }
 
-// guarded returns the losses of an edit of the source: the state that it may detach, which the guard
-// has to rule out. Undoing a recent edit is excused only if a revision is in force or before has
-// "discard". Otherwise that edit has passed the guard and detached nothing, so undoing it is an edit
-// like any other.
-func (s *Syncer) guarded(name string, before, after *policy.Set) []review.Loss {
-	losses := review.Guarded(review.Changes(name, before, after), before, after)
-	if state := s.State(); state.InForce() != nil || len(before.Definition().Discard) > 0 {
+// samePolicies reports whether two sets differ at most in comments and layout.
+func samePolicies(a, b *policy.Set) bool { return reflect.DeepEqual(a.Definition(), b.Definition()) }
+
+// guarded is review.Guarded without the losses that undo a recent edit. An edit of the source is excused only
+// if a revision is in force or before has "discard". Otherwise the earlier edit has passed the guard and
+// detached nothing, so undoing it is an edit like any other.
+func (s *Syncer) guarded(name string, before, after *policy.Set, isWritten, isRevision bool) []review.Loss {
+	losses, state := review.Guarded(name, before, after, isWritten), s.State()
+	if isWritten && (isRevision || state.InForce() != nil || len(before.Definition().Discard) > 0) {
 		return state.Edits.WithoutUndone(losses, before, after, time.Now())
 	}
 	return losses
 }
 
-// guard calls Config.Guard for a result of review.Guarded.
+// guard refuses an edit for a result of review.Guarded. Edits by all routes pass it.
 func (s *Syncer) guard(ctx context.Context, before, after *policy.Set, losses []review.Loss) error {
 	switch {
 	case len(losses) == 0 || s.cfg.Guard == nil:
@@ -115,7 +121,7 @@ func (s *Syncer) holdBack(peer Policies) bool {
 	defer s.mu.Unlock()
 	next := *s.State()
 	own := next.Own
-	losses := s.guarded(own.Source.Name, peer.Set, own.Set)
+	losses := s.guarded(own.Source.Name, peer.Set, own.Set, true, false)
 	if len(losses) == 0 {
 		return false
 	}
