@@ -276,14 +276,17 @@ func TestValidation(t *testing.T) {
 	}
 	must(t, strict+"extraArgs: ['--redis=redis://redis:6379']")
 	for values, want := range map[string]int{ // the Job's exit code, or -1 without a Job
-		"validatePolicies: false":                     -1,
-		good + "replicas: 5":                          -1,
-		good + "image: {tag: newer}":                  0,
-		strings.Replace(good, "10/min", "20/min", 1):  0,
-		strings.Replace(good, "limits", "limts", 1):   1,
-		"policies: 'version: [1'":                     1,
-		"policiesFrom: {configMap: drossel-policies}": 0,
-		"policiesFrom: {configMap: missing}":          -1,
+		"validatePolicies: false":                                      -1,
+		good + "replicas: 5":                                           -1,
+		good + "image: {tag: newer}":                                   0,
+		strings.Replace(good, "10/min", "20/min", 1):                   0,
+		strings.Replace(good, "limits", "limts", 1):                    1,
+		strings.Replace(good, "api:", "public:", 1):                    1,
+		strings.Replace(good, "api: {", "public: {formerly: api, ", 1): 0,
+		"policies: {version: 1, policies: {}}":                         0,
+		"policies: 'version: [1'":                                      1,
+		"policiesFrom: {configMap: drossel-policies}":                  0,
+		"policiesFrom: {configMap: missing}":                           -1,
 	} {
 		r, err := render(t, values, running.StatefulSet, running.ConfigMap)
 		if err != nil {
@@ -292,13 +295,17 @@ func TestValidation(t *testing.T) {
 		out, code := "", -1
 		if job := r.hooks.Job; job != nil {
 			pod, folder := job.Spec.Template.Spec, t.TempDir()
-			for _, m := range []*corev1.ConfigMap{r.hooks.ConfigMap, running.ConfigMap} {
-				if m != nil && m.Name == pod.Volumes[0].ConfigMap.Name {
-					write(t, folder, map[string][]byte{"policies/policies.yaml": []byte(m.Data["policies.yaml"])})
+			for _, volume := range pod.Volumes {
+				for _, m := range []*corev1.ConfigMap{r.hooks.ConfigMap, running.ConfigMap} {
+					if m != nil && m.Name == volume.ConfigMap.Name {
+						write(t, folder, map[string][]byte{volume.Name + "/policies.yaml": []byte(m.Data["policies.yaml"])})
+					}
 				}
 			}
 			args := pod.Containers[0].Args
-			args[len(args)-1] = strings.Replace(args[len(args)-1], "/etc/drossel", folder, 1)
+			for i := range args {
+				args[i] = strings.Replace(args[i], "/etc/drossel", folder, 1)
+			}
 			out, code = run(t, args...)
 		}
 		if code != want {

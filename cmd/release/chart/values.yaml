@@ -26,7 +26,8 @@ policies: null
 policiesFrom:
   configMap: ""
   key: policies.yaml
-# Run `drossel policy validate` in a Job before an upgrade, which then fails without any change if the policies are invalid.
+# Run `drossel policy validate` in a Job before an upgrade, which then fails without any change if the policies are invalid,
+# or if their edit could detach state.
 # Also refuse an upgrade that omits the policies, and strict policies without Redis.
 validatePolicies: true
 

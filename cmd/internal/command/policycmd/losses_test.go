@@ -49,6 +49,17 @@ func TestWithdrawalKeepsAPIKeys(t *testing.T) {
 	run("policy withdraw --accept-loss", cli.ExitYes, "use their own policies")
 }
 
+func TestValidateComparesWithPreviousFile(t *testing.T) {
+	run := drossel.LiveNode(t, "")
+	commandtest.Chdir(t, map[string]string{
+		"old": editedFiles["old"], "named": editedFiles["named"], "bad": editedFiles["bad"],
+		"discarded": editedFiles["named"] + "discard: [api/api]\n", "removed": "{version: 1, policies: {}}",
+	})
+	run("policy validate named --previous old", cli.ExitNo, "formerly: api", `add "api/api" to discard`)
+	run("policy validate discarded removed --previous old", cli.ExitYes)
+	run("policy validate named --previous bad", cli.ExitYes, "not checked")
+}
+
 func TestScriptRestoresFormerFile(t *testing.T) {
 	run := drossel.LiveNode(t, editedFiles["old"])
 	commandtest.Chdir(t, editedFiles)

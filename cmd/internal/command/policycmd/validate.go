@@ -17,7 +17,7 @@ import (
 )
 
 func policyValidateCommand() *cobra.Command {
-	var version string
+	var version, previous string
 	cmd := &cobra.Command{
 		Use:   "validate FILE...",
 		Short: "Check policy files for errors",
@@ -28,6 +28,9 @@ stderr, and does not affect the exit code. With --json, prints one object per fi
 
 Use --for before an upgrade or a rollback, to find fields that an older version does not
 support.
+
+With --previous, an edit that a node may refuse is an error too: one that needs formerly,
+discard or a usage name if some key has the state in question. It asks no node.
 
 Exit codes: 0 all files are valid, 1 one is invalid or unsupported, 2 one is unreadable.`,
 		Example: `  drossel policy validate limits.yaml
@@ -41,6 +44,10 @@ Exit codes: 0 all files are valid, 1 one is invalid or unsupported, 2 one is unr
 					return err
 				}
 			}
+			before, err := readPrevious(cmd, previous)
+			if err != nil {
+				return err
+			}
 			var unread []error
 			invalid := false
 			for _, name := range args {
@@ -49,7 +56,7 @@ Exit codes: 0 all files are valid, 1 one is invalid or unsupported, 2 one is unr
 					unread = append(unread, err)
 					continue
 				}
-				v, err := validate(name, text, level)
+				v, err := validate(name, text, level, before)
 				if err == nil {
 					err = v.print(cmd)
 				}
@@ -67,8 +74,26 @@ Exit codes: 0 all files are valid, 1 one is invalid or unsupported, 2 one is unr
 	cmd.Flags().StringVar(&version, "for", "",
 		"also require support by an older `VERSION`: the output of its drossel version, its policy language "+
 			"level, or its release, such as 0.9")
+	cmd.Flags().StringVar(&previous, "previous", "", "also require that the edit of this older `FILE` detaches no state")
 	output.AddJSONFlag(cmd)
 	return cmd
+}
+
+// readPrevious returns the policies in the named file, or nil for "". An invalid file has never been in
+// effect, and must not keep its correction out, so it yields nil too.
+func readPrevious(cmd *cobra.Command, name string) (*policy.Set, error) {
+	if name == "" {
+		return nil, nil
+	}
+	text, err := readText(name, cmd.InOrStdin())
+	if err != nil {
+		return nil, err
+	}
+	set, err := policy.Parse(name, text)
+	if err != nil {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s is invalid, so the edit is not checked\n", name)
+	}
+	return set, nil
 }
 
 // validation is the result for one file.
@@ -97,8 +122,9 @@ func problemsOf(all []policy.Problem) []problem {
 	return converted
 }
 
-// validate checks the policies in text. If level is not 0, that language level must support them.
-func validate(name string, text []byte, level int) (*validation, error) {
+// validate checks the policies in text. If level is not 0, that language level must support them. They
+// replace before, which may be nil.
+func validate(name string, text []byte, level int, before *policy.Set) (*validation, error) {
 	set, err := policy.Parse(name, text)
 	if bad, ok := errors.AsType[*policy.ParseError](err); ok {
 		return &validation{File: name, Errors: problemsOf(bad.Problems), Warnings: []problem{}}, nil
@@ -107,6 +133,12 @@ func validate(name string, text []byte, level int) (*validation, error) {
 	}
 	report := review.File(name, set)
 	v := &validation{File: name, Errors: problemsOf(report.Errors), Warnings: problemsOf(report.Warnings)}
+	for _, l := range review.Guarded(name, before, set, true) {
+		if entry := l.Discard(); entry != "" {
+			l.Text += fmt.Sprintf("; to give that up, add %q to discard at the top level", entry)
+		}
+		v.Errors = append(v.Errors, problem(l.Problem))
+	}
 	if v.Valid = len(v.Errors) == 0; !v.Valid {
 		return v, nil
 	}

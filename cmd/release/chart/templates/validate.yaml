@@ -1,6 +1,6 @@
 {{- /*
-Validates the policies before an upgrade changes anything. It is skipped if the policies and the
-image are known to be those that run already, or if the user's ConfigMap may not exist yet.
+Validates the policies, and their edit, before an upgrade changes anything. It is skipped if the policies
+and the image are known to be those that run already, or if the user's ConfigMap may not exist yet.
 */}}
 {{- $v := .Values }}
 {{- $policies := include "drossel.policies" . }}
@@ -23,7 +23,9 @@ image are known to be those that run already, or if the user's ConfigMap may not
 {{- $image := include "drossel.image" . }}
 {{- $text := include "drossel.policyText" . }}
 {{- $stored := lookup "v1" "ConfigMap" .Release.Namespace $policies }}
-{{- $unchanged := and (eq (dig "data" "policies.yaml" "" $stored) $text) (eq (get $running "image") $image) }}
+{{- $previous := dig "data" "policies.yaml" "" $stored }}
+{{- $isEdit := and $v.policies $previous (ne $previous $text) }}
+{{- $unchanged := and (eq $previous $text) (eq (get $running "image") $image) }}
 {{- if or (and $v.policies (not $unchanged)) (and $v.policiesFrom.configMap $stored) }}
 {{- if $v.policies }}
 apiVersion: v1
@@ -76,7 +78,7 @@ spec:
         - name: validate
           image: {{ quote $image }}
           imagePullPolicy: {{ $v.image.pullPolicy }}
-          args: [policy, validate, /etc/drossel/policies/policies.yaml]
+          args: [policy, validate, /etc/drossel/policies/policies.yaml{{ if $isEdit }}, --previous, /etc/drossel/previous/policies.yaml{{ end }}]
           terminationMessagePolicy: FallbackToLogsOnError
           resources:
             requests: {cpu: 10m, memory: 32Mi} # so that it fits into a full cluster
@@ -90,10 +92,16 @@ spec:
           {{- end }}
           volumeMounts:
             - {name: policies, mountPath: /etc/drossel/policies, readOnly: true}
+            {{- if $isEdit }}
+            - {name: previous, mountPath: /etc/drossel/previous, readOnly: true}
+            {{- end }}
       volumes:
         - name: policies
           configMap:
             name: {{ $v.policiesFrom.configMap | default $name }}
             items: [{key: {{ $v.policiesFrom.configMap | empty | ternary "policies.yaml" $v.policiesFrom.key | quote }}, path: policies.yaml}]
+        {{- if $isEdit }}
+        - {name: previous, configMap: {name: {{ $policies }}}}
+        {{- end }}
 {{- end }}
 {{- end }}
