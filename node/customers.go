@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node/internal/admin"
 	"github.com/drossel-dev/drossel/node/internal/engine/identity"
 	"github.com/drossel-dev/drossel/node/overview"
 )
@@ -46,8 +47,13 @@ func (c Customers) Search(ctx context.Context, text string) (overview.Matches, e
 	return c.n.views.search.Search(ctx, text)
 }
 
+// WithForce returns a context with which Customers.GenerateKey and Customers.RotateKey accept what they
+// would refuse as a likely mistake.
+func WithForce(ctx context.Context) context.Context { return admin.WithForce(ctx) }
+
 // GenerateKey stores a new API key with the owner, name, addresses and expiry of k. The secret cannot be
-// retrieved later. To list or revoke keys, use Node.ListAPIKeys and Node.SetAPIKeys.
+// retrieved later. To list or revoke keys, use Node.ListAPIKeys and Node.SetAPIKeys. Without WithForce, it
+// refuses a key without the user or tenant that identifies customers, or that every policy needs.
 func (c Customers) GenerateKey(ctx context.Context, k policy.APIKey) (secret string, r policy.APIKeyResult) {
 	return c.n.admin.APIKeys.Generate(ctx, k)
 }
@@ -59,7 +65,8 @@ func (c Customers) UpdateKeys(ctx context.Context, changes ...policy.APIKeyChang
 }
 
 // RotateKey replaces a stored API key by a new one with the same owner, tier, name, addresses and expiry.
-// The old key works for grace, or is revoked at once if that is 0.
+// The old key works for grace, or is revoked at once if that is 0. What is counted or stored by API key
+// stays with the old one. So without WithForce, it is refused if a quota or credits count by API key.
 func (c Customers) RotateKey(
 	ctx context.Context, hash policy.KeyHash, grace time.Duration,
 ) (secret string, r policy.APIKeyResult) {

@@ -206,7 +206,7 @@ func TestConcurrentCustomerChanges(t *testing.T) {
 		if k := c.Keys[0]; k.User != "ann" || k.Tier != "free" || k.Name != "ci" || k.Hint == "" || k.CreatedAt.IsZero() {
 			t.Errorf("key: %+v", k)
 		}
-		nodes[1].Customers().GenerateKey(ctx, policy.APIKey{User: "ann"})
+		nodes[1].Customers().GenerateKey(WithForce(ctx), policy.APIKey{User: "ann"})
 		if page, err := nodes[2].ListAPIKeys(ctx, policy.KeyQuery{User: "ann"}); err != nil || len(page.Keys) != 2 {
 			t.Errorf("keys of a user: %+v, %v", page, err)
 		}

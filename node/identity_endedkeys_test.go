@@ -217,7 +217,7 @@ func TestRefundByIDIsAudited(t *testing.T) {
 func TestRotationRecordsFirstHash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := start(t, Config{Policies: policies(t)})
-		_, r := s.Customers().GenerateKey(t.Context(), policy.APIKey{Tier: "free"})
+		_, r := s.Customers().GenerateKey(WithForce(t.Context()), policy.APIKey{Tier: "free"})
 		secret, _ := s.Customers().RotateKey(t.Context(), r.Key.Hash, 0)
 		if k, _ := s.VerifyAPIKey(t.Context(), secret); k == nil || k.FirstHash == nil || *k.FirstHash != r.Key.Hash {
 			t.Errorf("got %+v", k)

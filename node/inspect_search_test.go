@@ -33,7 +33,7 @@ func searchFor(t *testing.T, n *Node, text string) (string, overview.Matches) {
 
 func generateKey(t *testing.T, n *Node, k policy.APIKey) string {
 	t.Helper()
-	secret, r := n.Customers().GenerateKey(ctx, k)
+	secret, r := n.Customers().GenerateKey(WithForce(ctx), k)
 	if r.Err != nil {
 		t.Fatal(r.Err)
 	}

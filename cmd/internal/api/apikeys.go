@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
+	"github.com/drossel-dev/drossel/node"
 	"github.com/drossel-dev/drossel/transport/access"
 	"github.com/drossel-dev/drossel/transport/web"
 )
@@ -24,6 +25,14 @@ func (a *Admin) apiKeyRoutes() []web.Route {
 }
 
 var errNoDataDir = invalid("this node has no data directory for API keys and customers, %s", DataDirAdvice)
+
+// mayForce returns the context of r, which is forced if the query has force=true.
+func mayForce(r *http.Request) context.Context {
+	if r.URL.Query().Get("force") == "true" {
+		return node.WithForce(r.Context())
+	}
+	return r.Context()
+}
 
 // parseHash never quotes text, because the caller may have sent the API key itself by mistake.
 func parseHash(text string) (hash policy.KeyHash, err error) {
@@ -104,7 +113,7 @@ func (a *Admin) setAPIKeys(r *http.Request, in *KeysRequest) (batchResponse, err
 		if in.DryRun {
 			return convertAll(a.Node.PlanAPIKeys(r.Context(), keys), newItemResult)
 		}
-		return convertAll(a.storeAPIKeys(r.Context(), keys), newItemResult)
+		return convertAll(a.storeAPIKeys(mayForce(r), keys), newItemResult)
 	}), nil
 }
 
@@ -178,7 +187,7 @@ func (a *Admin) generateAPIKey(r *http.Request, in *APIKeyRequest) (out apiKeyRe
 	if a.Diskless != nil {
 		return out, errNoDataDir
 	}
-	return newAPIKeyResponse(a.Node.Customers().GenerateKey(r.Context(), c.Apply(policy.APIKey{})))
+	return newAPIKeyResponse(a.Node.Customers().GenerateKey(mayForce(r), c.Apply(policy.APIKey{})))
 }
 
 func (a *Admin) updateAPIKey(r *http.Request, in *APIKeyRequest) (out apiKeyResponse, err error) {
@@ -211,5 +220,5 @@ func (a *Admin) rotateAPIKey(r *http.Request, in *rotateRequest) (apiKeyResponse
 	if err := cmp.Or(hashErr, graceErr); err != nil {
 		return apiKeyResponse{}, err
 	}
-	return newAPIKeyResponse(a.Node.Customers().RotateKey(r.Context(), hash, grace))
+	return newAPIKeyResponse(a.Node.Customers().RotateKey(mayForce(r), hash, grace))
 }

@@ -7,13 +7,26 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/node/internal/cluster"
+	"github.com/drossel-dev/drossel/node/internal/engine/rules"
+	"github.com/drossel-dev/drossel/node/internal/settings/apikeys"
 	"github.com/drossel-dev/drossel/node/internal/settings/keystore"
 )
 
 // The functions in this file say why the policies would keep a stored setting from applying, or return "".
 // Those that search the cluster are too slow for imports, and serve only single changes.
+
+type forceKey struct{}
+
+// WithForce implements node.WithForce.
+func WithForce(ctx context.Context) context.Context { return context.WithValue(ctx, forceKey{}, true) }
+
+func isForced(ctx context.Context) bool { return ctx.Value(forceKey{}) != nil }
+
+const patternAdvice = `to limit many keys, add a policy with "when"; to free them, use "exempt"; ` +
+	"to deny a network, run drossel block add"
 
 // unreachableKey refuses an override that requests never look up.
 func unreachableKey(set *policy.Set, p *policy.Policy, key *policy.ListedKey, req *policy.Request) string {
@@ -22,6 +35,15 @@ func unreachableKey(set *policy.Set, p *policy.Policy, key *policy.ListedKey, re
 	}
 	for i, part := range p.Key {
 		first, others, hasOthers := strings.Cut(part, "|")
+		if network, err := netip.ParsePrefix(key.Parts[i]); err == nil && isAddress(first) {
+			// An address in the network has that key only if the network is the key's own mask.
+			inside := slices.Clone(key.Parts)
+			inside[i] = network.Addr().String()
+			if own := p.KeyText(&policy.Request{Parts: inside}); own != p.KeyText(&policy.Request{Parts: key.Parts}) {
+				return fmt.Sprintf("an override applies to one key, such as %s, and not to the network %s: %s",
+					own, network, patternAdvice)
+			}
+		}
 		if !hasOthers || isAddress(first) || !slices.ContainsFunc(strings.Split(others, "|"), isAddress) {
 			continue
 		}
@@ -35,6 +57,28 @@ func unreachableKey(set *policy.Set, p *policy.Policy, key *policy.ListedKey, re
 		return `the key is exempt, so the override has no effect: remove it from "exempt" in the policies`
 	}
 	return ""
+}
+
+// unusedPattern refuses an override for a key with a "*" and without usage, which is probably meant as a pattern.
+func unusedPattern(
+	ctx context.Context, cl *cluster.Cluster, readUsage func(context.Context, rules.Key) ([]bucket.Reading, error),
+	set *rules.Set, req *policy.Request,
+) string {
+	rule, err := set.Rule(req.Policy)
+	if err != nil {
+		return ""
+	}
+	id, err := apikeys.BucketID(cl, rule.Policy, req)
+	if err != nil || !strings.Contains(strings.Join(rule.Policy.Listed(req).Parts, ""), "*") {
+		return ""
+	}
+	if plan := rule.Own(); plan != nil {
+		usage, err := readUsage(ctx, rules.Key{Plan: plan, ID: id, Partition: cl.PartitionOf(id)})
+		if err != nil || slices.ContainsFunc(usage, func(r bucket.Reading) bool { return r.Used != 0 }) {
+			return ""
+		}
+	}
+	return `an override applies to one key, in which "*" is no pattern, and this key has no usage: ` + patternAdvice
 }
 
 // unlimitedTier refuses an override for a key whose customer record or API key selects an unlimited tier.
@@ -87,17 +131,45 @@ func wrongCustomer(ctx context.Context, store *keystore.Settings, set *policy.Se
 		id, other, attribute)
 }
 
-// lacksCustomer warns about an API key without the attribute that identifies customers.
-func lacksCustomer(set *policy.Set, k *policy.APIKey) string {
-	attribute := set.CustomerAttribute()
-	if attribute != "tenant" && attribute != "user" {
-		return ""
+// lacksOwner describes an API key without the attribute that identifies customers, or that every policy needs.
+func lacksOwner(set *policy.Set, k *policy.APIKey) string {
+	for _, attribute := range []string{"tenant", "user"} {
+		worksWithout := func(name string) bool {
+			p, _ := set.Policy(name)
+			test, isTested := p.When[attribute]
+			return !slices.Contains(p.Key, attribute) && (!isTested || test.Absent)
+		}
+		isNeeded := set.CustomerAttribute() == attribute || set.Len() > 0 && !slices.ContainsFunc(set.Names(), worksWithout)
+		if isNeeded && ownerOf(k, attribute) == "" {
+			return fmt.Sprintf("the API key has no %s, without which the policies neither limit nor bill it as a customer: "+
+				"give it one", attribute)
+		}
 	}
-	if ownerOf(k, attribute) != "" {
-		return ""
+	return ""
+}
+
+// countsByKey returns the name of a policy that counts a quota or credits by k itself, or "".
+func countsByKey(set *policy.Set, k *policy.APIKey) string {
+	isKey := func(part string) bool {
+		for name := range strings.SplitSeq(part, "|") {
+			if ownerOf(k, name) != "" { // it comes before the API key
+				return false
+			} else if name == set.APIKeys().Attribute {
+				return true
+			}
+		}
+		return false
 	}
-	return fmt.Sprintf("the API key has no %s, so no customer record applies to it, and policies that need a %[1]s "+
-		"neither limit nor bill it: unless that is intended, give it one", attribute)
+	isQuota := func(l policy.Limit) bool {
+		return !l.Shadow && !l.InFlight && (l.Algorithm == bucket.CalendarWindow || l.Credits || l.NeverRefills())
+	}
+	hasQuota := func(v *policy.Policy) bool { return slices.ContainsFunc(v.Limits, isQuota) }
+	for _, name := range set.Names() {
+		if p, _ := set.Policy(name); p.HasAPIKey() && slices.ContainsFunc(p.Key, isKey) && slices.ContainsFunc(p.Variants(), hasQuota) {
+			return name
+		}
+	}
+	return ""
 }
 
 // apiKeysOf returns the keys of a user or a tenant, in the file and in the store, if keys are verified.

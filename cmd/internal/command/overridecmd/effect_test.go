@@ -37,11 +37,27 @@ policies:
 
 	run("override set web 192.0.2.1 --rate 0/s", cli.ExitNo, "not to the address")
 	run("override set both staff --rate 1/s", cli.ExitNo, "the key is exempt")
-	run("api-key new --user zed --tier big", cli.ExitYes, "the API key has no tenant")
+	run("api-key new --user zed --tier big", cli.ExitNo, "the API key has no tenant", "--force")
+	run("api-key new --user zed --tier big --force", cli.ExitYes, "the API key has no tenant")
 	run("override set web zed --rate 0/s", cli.ExitNo, `tier "big" has no enforced limit`)
 	run("customer suspend zed", cli.ExitNo, "customers: {attribute: user}")
 	quiet("api-key new --user bob --tenant bob")
 	quiet("customer suspend bob")
+}
+
+func TestOverrideOfANetwork(t *testing.T) {
+	run := drossel.LiveNode(t, `version: 1
+attributes: {peer: {ipv4: 24}}
+policies:
+  web: {key: [ip], limits: [{rate: 5/s}]}
+  wide: {key: [peer], limits: [{rate: 5/s}]}
+  text: {key: [subnet], limits: [{rate: 5/s}]}`)
+	for _, network := range []string{"198.51.100.0/24", "2001:db8::/48"} {
+		run("override set web "+network+" --rate 0/s", cli.ExitNo, "not to the network", "drossel block add")
+	}
+	for _, key := range []string{"web 2001:db8::/64", "wide 198.51.100.0/24", "text 198.51.100.0/24"} {
+		run("override set "+key+" --rate 0/s", cli.ExitYes)
+	}
 }
 
 func TestUnnamedOverrideOfNarrowLimit(t *testing.T) {
