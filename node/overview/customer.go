@@ -27,6 +27,9 @@ type Customer struct {
 	History []UsageHistory `json:"history,omitempty"`
 	// Notes describe what the view omits or assumes.
 	Notes []string `json:"notes,omitempty"`
+	// Spellings lists the known IDs that differ from ID at most in case and spaces. Only the HTTP API sets
+	// it, on request.
+	Spellings []string `json:"spellings,omitzero"`
 }
 
 // A CustomerOverride is a stored override of one of a customer's keys.

@@ -36,8 +36,35 @@ func (a *Admin) customers(r *http.Request) (policy.CustomerPage, error) {
 	return a.Node.Customers().List(r.Context(), q)
 }
 
-func (a *Admin) customer(r *http.Request) (overview.Customer, error) {
-	return a.Node.Customers().Get(r.Context(), r.PathValue("id"))
+func (a *Admin) customer(r *http.Request) (out overview.Customer, err error) {
+	id := r.PathValue("id")
+	out, err = a.Node.Customers().Get(r.Context(), id)
+	if err == nil && r.URL.Query().Get("spellings") == "true" {
+		out.Spellings, err = a.spellings(r.Context(), id)
+	}
+	return out, err
+}
+
+// spellings searches for id as it is, without its spaces, and by its first word. So it misses a known ID that
+// has a space within that word.
+func (a *Admin) spellings(ctx context.Context, id string) ([]string, error) {
+	joined := func(text string) string { return strings.Join(strings.Fields(text), "") }
+	found, words := []string{}, strings.Fields(id)
+	if len(words) == 0 {
+		return found, nil
+	}
+	for _, text := range slices.Compact([]string{strings.Join(words, " "), joined(id), words[0]}) {
+		matches, err := a.Node.Customers().Search(ctx, text)
+		if err != nil {
+			return nil, err
+		}
+		for _, m := range matches.Matches {
+			if m.Customer && strings.EqualFold(joined(m.Name), joined(id)) && !slices.Contains(found, m.Name) {
+				found = append(found, m.Name)
+			}
+		}
+	}
+	return found, nil
 }
 
 // CustomersRequest is the body of POST /v1/customers. Each item is a policy.CustomerChange.

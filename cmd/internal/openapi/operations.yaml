@@ -419,6 +419,11 @@ operations:
       - *reason
       - {name: partial, in: query, schema: {type: boolean}, description: Keep the fields that an item omits.}
       - {name: restore, in: query, schema: {type: boolean}, description: Accept keys that were revoked.}
+      - &forceKey
+        name: force
+        in: query
+        schema: {type: boolean}
+        description: Accept a new key without the user or tenant that the policies need.
     body: APIKeysRequest
     returns: APIKeysResponse
     errors: [400, 413, 415]
@@ -429,6 +434,7 @@ operations:
     description: Give a user, tenant or tier. Only this response has the secret.
     parameters:
       - *reason
+      - *forceKey
     body: APIKeyFields
     returns: APIKeyResult
     errors: [400, 413, 415]
@@ -458,7 +464,10 @@ operations:
     tag: Customers
     summary: Rotate an API key
     description: Generates a key with the same settings, and retires the old one. Only this response has the secret.
-    parameters: [*keyHash, *reason]
+    parameters:
+      - *keyHash
+      - *reason
+      - {name: force, in: query, schema: {type: boolean}, description: Rotate even if a quota or credits count by API key.}
     body: RotateRequest
     returns: APIKeyResult
     errors: [400, 404, 413, 415]
@@ -489,6 +498,7 @@ operations:
     description: The customer need not have a record.
     parameters:
       - &customerID {name: id, in: path, required: true, description: The ID of the customer., schema: {type: string}}
+      - {name: spellings, in: query, schema: {type: boolean}, description: Also search all nodes for other spellings of the ID.}
     returns: CustomerView
     errors: [400]
   PATCH /v1/customers/{id}:

@@ -936,6 +936,7 @@ derived:
       usage: The usage under the policies that are keyed by the customer, or by the owners of their API keys.
       denials: The latest denials, newest first.
       notes: What the view omits or assumes.
+      spellings: With `spellings=true`, the known IDs that differ from this one at most in case and spaces.
   overview.Matches:
     name: SearchMatches
     about: The result of a search for customers.

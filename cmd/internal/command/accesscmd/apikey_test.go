@@ -120,7 +120,7 @@ func TestAPIKeyChangeWithoutEffect(t *testing.T) {
 
 func TestAPIKeyNew(t *testing.T) {
 	drossel.LiveNode(t, commandtest.PoliciesWithRate("10/d"))
-	first := drossel.Run(t, "", "api-key", "new", "--tenant", "acme", "--tier", "paid")
+	first := drossel.Run(t, "", "api-key", "new", "--tenant", "acme", "--tier", "paid", "--force")
 	second := drossel.Run(t, "", "api-key", "new", "--user", "ann")
 	if first.Code != 0 || !regexp.MustCompile(`^drk_\w{26,}\n$`).MatchString(first.Stdout) ||
 		first.Stdout == second.Stdout {

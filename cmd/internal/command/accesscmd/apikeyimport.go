@@ -103,7 +103,7 @@ func (im *apiKeyImport) format() bulk.Format {
 			}
 			return nil
 		},
-		Parse: im.parse, Send: im.send, Summary: apiKeySummary,
+		Parse: withListedTiers(im.policies, im.parse), Send: im.send, Summary: apiKeySummary,
 		Position: "%s: line %d",
 		Conflict: "line %d has the same hash with different values, so the key stays as it was: remove one line",
 	}

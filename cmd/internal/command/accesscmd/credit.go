@@ -45,6 +45,9 @@ outcome is unknown: repeat the command with the same --id.`,
 			}
 			key, amount := args[:len(args)-1], args[len(args)-1]
 			parts := remote.Client{Addr: addr}.KeyArgs(cmd.Context(), key)[1:]
+			if err := checkKeySpelling(cmd, remote.Client{Addr: addr}, args[0], parts); err != nil {
+				return err
+			}
 			in := api.TopUpRequest{Check: web.Check{Policy: args[0], Parts: web.Parts(parts)}, Amount: web.Decimal(amount), ID: id}
 			var res policy.TopUpResult
 			err := remote.Client{Addr: addr}.AskWithin(cmd.Context(), remote.SlowTimeout, http.MethodPost, "/v1/credits", in, &res)
@@ -61,6 +64,7 @@ outcome is unknown: repeat the command with the same --id.`,
 		},
 	}
 	cmd.Flags().StringVar(&id, "id", "", "`ID` of the payment (required)")
+	addSpellingForce(cmd)
 	remote.AddChangeFlags(cmd, &addr)
 	return cmd
 }

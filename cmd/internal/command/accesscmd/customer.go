@@ -70,6 +70,7 @@ and requests, but an override still wins. Usage so far stays counted.
 	cmd.Flags().StringVar(&c.Tier, "tier", "", "`NAME` of the tier; empty removes it")
 	cmd.Flags().IntVar(&c.BillingDay, "billing-day", 0, "`DAY` on which monthly quotas renew, 1 to 31; 0 removes it")
 	cmd.Flags().BoolVar(&c.Suspended, "suspended", false, "deny all requests; --suspended=false ends that")
+	addSpellingForce(cmd)
 	remote.AddChangeFlags(cmd, &addr)
 	return cmd
 }
@@ -89,9 +90,14 @@ func customerChangeCommand(name, short string, change policy.CustomerChange) *co
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return changeCustomer(cmd, addr, args[0], change) },
 	}
+	if suspends(&change) {
+		addSpellingForce(cmd)
+	}
 	remote.AddChangeFlags(cmd, &addr)
 	return cmd
 }
+
+func suspends(c *policy.CustomerChange) bool { return c.Suspended != nil && *c.Suspended }
 
 // customerPath returns the route of one customer. Dots are escaped, or the ID ".." would leave the path.
 func customerPath(id string) (string, error) {
@@ -113,6 +119,14 @@ func changeCustomer(cmd *cobra.Command, addr, id string, change policy.CustomerC
 		remote.WriteResult
 	}
 	client := remote.Client{Addr: addr}
+	if err := checkTier(cmd, client, change.Apply(policy.Customer{}).Tier); err != nil {
+		return err
+	}
+	if suspends(&change) {
+		if err := checkSpelling(cmd, client, id); err != nil {
+			return err
+		}
+	}
 	if err := client.AskWithin(cmd.Context(), remote.SlowTimeout, method, path, body, &r); err != nil {
 		return err
 	}

@@ -86,7 +86,7 @@ func (im *customerImport) format() bulk.Format {
 			}
 			return nil
 		},
-		Parse: parseCustomerLine, Send: im.send, Summary: customerSummary,
+		Parse: withListedTiers(im.policies, parseCustomerLine), Send: im.send, Summary: customerSummary,
 		Position: "%s: line %d",
 		Conflict: "line %d has the same customer with different values, so the record stays as it was: remove one line",
 	}

@@ -7,4 +7,4 @@ import (
 )
 
 // drossel has the commands that the tests of this package run.
-var drossel = commandtest.With(APIKey, Breaker, Customer, Token, checkcmd.Check, monitorcmd.Audit)
+var drossel = commandtest.With(Credit, APIKey, Breaker, Customer, Token, checkcmd.Check, monitorcmd.Audit)
