@@ -71,7 +71,7 @@ func TestCreditsSurviveAKill(t *testing.T) {
 	at("credit", "add", "prepaid", "acme", "1000000", "--id", "first").wants(t, 0, "already added; balance 1000000")
 	at("credit", "add", "prepaid", "acme", "5", "--id", "first").wants(t, 1, "another amount")
 	renamed := file(t, "renamed.yaml", strings.Replace(creditPolicies, "prepaid", "other", 1))
-	at("policy", "apply", renamed, "--dry-run").wants(t, 0, `the credit limit "output_tokens" is no longer enforced`)
+	at("policy", "apply", renamed, "--dry-run").wants(t, 0, "balances", "formerly: prepaid")
 	decided := at("check", "prepaid", "acme", "--json").stdout
 	owner := slices.IndexFunc([]string{`"n0"`, `"n1"`, `"n2"`}, func(name string) bool { return strings.Contains(decided, name) })
 	if owner < 0 {

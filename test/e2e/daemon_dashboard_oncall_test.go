@@ -30,7 +30,7 @@ func TestDashboardOnCall(t *testing.T) {
 		b.shows(shown...)
 	}
 	ann, gil := newKey("--tenant", "acme", "--user", "ann"), newKey("--tenant", "globex", "--user", "gil")
-	newKey("--user", "solo")
+	newKey("--user", "solo", "--force")
 	newKey("--tenant", "acme-labs")
 	at("api-key", "rm", policy.HashKey(newKey("--tenant", "initech", "--user", "milton")).String()).wants(t, 0)
 	page := "http://" + d.http + "/ui/"

@@ -114,7 +114,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 		"override rm api ann", "breaker open api", "breaker list", "breaker close api", "limits off", "limits on",
 		"block add 203.0.113.7", "block list", "block rm 203.0.113.7",
 		"block import bad "+file(t, "bad.txt", "192.0.2.0/24\n"), "block rm bad",
-		"api-key new --user ann", "api-key set "+hash+" --user bob", "api-key import keys.csv", "api-key list",
+		"api-key new --user ann --force", "api-key set "+hash+" --user bob", "api-key import keys.csv", "api-key list",
 		"api-key update "+hash+" --name ci", "customer import customers.csv", "customer set acme", "customer get acme",
 		"customer list", "customer suspend acme", "customer resume acme", "customer rm acme",
 

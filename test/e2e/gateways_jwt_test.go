@@ -150,8 +150,8 @@ func TestJWTIdentity(t *testing.T) {
 	wantAnswer(t, "a free user", site, forged, 200, "ann//")
 	chat("a refreshed token", sign(key, "ann", object{"jti": "2"}), 200)
 	wantAnswer(t, "their third request", site, withBearer(ann), 429, "")
-	wantAnswer(t, "their API key", site, withBearer(newAPIKey(t, d, "--user", "ann")), 429, "")
-	wantAnswer(t, "another API key", site, withBearer(newAPIKey(t, d, "--user", "joe")), 200, "joe//")
+	wantAnswer(t, "their API key", site, withBearer(newAPIKey(t, d, "--user", "ann", "--force")), 429, "")
+	wantAnswer(t, "another API key", site, withBearer(newAPIKey(t, d, "--user", "joe", "--force")), 200, "joe//")
 	wantAnswer(t, "a visitor", site, nil, 200, "//")
 	for range 3 {
 		wantAnswer(t, "a paying user", site, withBearer(bob), 200, "bob/acme/pro")
@@ -176,7 +176,7 @@ func TestJWTIdentity(t *testing.T) {
 	withCookie := func(token, apiKey string) http.Header {
 		return http.Header{"Cookie": {"token=" + token}, "Authorization": {"Bearer " + apiKey}}
 	}
-	kims := newAPIKey(t, d, "--user", "kim")
+	kims := newAPIKey(t, d, "--user", "kim", "--force")
 	wantAnswer(t, "an API key beside their cookie", site, withCookie(suspended, kims), 403, "suspended")
 	wantAnswer(t, "another user's API key beside a cookie", site, withCookie(ann, kims), 401, "")
 	wantAnswer(t, "one's own API key beside a cookie", site, withCookie(sign(key, "kim", nil), kims), 200, "kim//")
