@@ -31,7 +31,8 @@ func (c *comparison) findAdded(p, q *policy.Policy) {
 	}
 	c.eachPlan(p, q, func(_, _ string, before, after []limit) {
 		for _, is := range after {
-			if i := indexOf(before, is.stored); i < 0 || before[i].kind() != is.kind() || hasShifted(before[i], is, before, after) {
+			i := indexOf(before, is.stored)
+			if i < 0 || before[i].kind() != is.kind() || hasShifted(before[i], is, before, after) {
 				c.addsLimit, c.addsProtected = true, c.addsProtected || isProtected(is.Limit)
 			}
 		}
@@ -127,7 +128,8 @@ func (c *comparison) reportRemovedPlan(p *policy.Policy, section, name string, h
 // compareWithNewPlan reports a protected limit of the policy that a new tier or override has under another name.
 func (c *comparison) compareWithNewPlan(loss Loss, was limit, after []limit) {
 	isKept := func(l limit) bool { return l.stored == was.stored && l.samePeriod(was) }
-	if i := slices.IndexFunc(after, was.samePeriod); i >= 0 && isProtected(was.Limit) && !slices.ContainsFunc(after, isKept) &&
+	i := slices.IndexFunc(after, was.samePeriod)
+	if i >= 0 && isProtected(was.Limit) && !slices.ContainsFunc(after, isKept) &&
 		len(after[i].list) > len(was.list) { // the plan names it, and not the policy
 		c.reportf(loss, after[i].path(), "this %s is named %q, so keys that get it lose "+
 			"their usage of %q: write name: %s on it", was.kind(), after[i].Name, was.Name, yamlName(was.Name))

@@ -165,7 +165,8 @@ func countsByKey(set *policy.Set, k *policy.APIKey) string {
 	}
 	hasQuota := func(v *policy.Policy) bool { return slices.ContainsFunc(v.Limits, isQuota) }
 	for _, name := range set.Names() {
-		if p, _ := set.Policy(name); p.HasAPIKey() && slices.ContainsFunc(p.Key, isKey) && slices.ContainsFunc(p.Variants(), hasQuota) {
+		p, _ := set.Policy(name)
+		if p.HasAPIKey() && slices.ContainsFunc(p.Key, isKey) && slices.ContainsFunc(p.Variants(), hasQuota) {
 			return name
 		}
 	}

@@ -85,7 +85,8 @@ func (s *Service) Report(ctx context.Context, in overview.HistoryQuery) (r overv
 		return r, err
 	}
 	r = overview.UsageHistory{
-		Policy: q.Policy, From: d.From, Until: d.Until, Rows: rows, Missing: append(c.missing(s.namesOf(q.Policy), d), skipped...),
+		Policy: q.Policy, From: d.From, Until: d.Until, Rows: rows,
+		Missing: append(c.missing(s.namesOf(q.Policy), d), skipped...),
 	}
 	slices.SortFunc(r.Rows, func(a, b overview.HistoryRow) int {
 		return cmp.Or(cmp.Compare(a.Day, b.Day), cmp.Compare(a.Subject, b.Subject), cmp.Compare(a.Model, b.Model))

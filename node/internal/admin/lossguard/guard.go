@@ -33,7 +33,9 @@ func New(cl *cluster.Cluster, owned *table.Table, store *keystore.Settings, coun
 // or if the search is incomplete. The losses are a result of review.Guarded.
 func (g *Guard) Check(ctx context.Context, before, after *policy.Set, losses []review.Loss) error {
 	q, err := g.inquire(ctx, before, after)
-	hits := slices.DeleteFunc(slices.Clone(losses), func(l review.Loss) bool { return !l.IsCertain() && !q.holdsState(ctx, l) })
+	hits := slices.DeleteFunc(slices.Clone(losses), func(l review.Loss) bool {
+		return !l.IsCertain() && !q.holdsState(ctx, l)
+	})
 	if len(hits) > 0 {
 		return edits.Refusal(hits, after, nil)
 	}
