@@ -47,12 +47,35 @@ func (r *reviewer) checkOverrides(p *policy.Policy) {
 		case fallback != "":
 			r.errorf(pathIn(p, "overrides", key), "policy %q: override %q matches only the first attribute of %q, "+
 				"never an address: write a separate policy for addresses", p.Name, key, fallback)
+		case r.hasNetwork(p, parts):
+			r.errorf(pathIn(p, "overrides", key), "policy %q: override %q applies to one key, and not to a network: %s",
+				p.Name, key, manyKeysAdvice)
+		case strings.Contains(key, "*"):
+			report := r.errorf
+			if slices.Contains(p.Key, "route") { // a router may name its routes that way
+				report = r.warnf
+			}
+			report(pathIn(p, "overrides", key), `policy %q: override %q applies to one key, in which "*" is no pattern: %s`,
+				p.Name, key, manyKeysAdvice)
 		case strings.Contains(text, "/") && !strings.Contains(key, "/") && !strings.HasSuffix(text, "/64"):
 			// The address stands for a whole network. A /64 is exempt, because it is a single client.
 			r.warnf(pathIn(p, "overrides", key),
 				"policy %q: override %q applies to all addresses that share its bucket: write %q", p.Name, key, text)
 		}
 	}
+}
+
+const manyKeysAdvice = `to limit many keys, add a policy with "when"; to free them, use "exempt"`
+
+// hasNetwork reports whether an address in a key is a network other than the one by which p counts.
+func (r *reviewer) hasNetwork(p *policy.Policy, parts []string) bool {
+	inside := slices.Clone(parts)
+	for i, part := range p.Key {
+		if network, err := netip.ParsePrefix(parts[i]); err == nil && r.isAddress(alternatives(part)[0]) {
+			inside[i] = network.Addr().String()
+		}
+	}
+	return p.KeyText(&policy.Request{Parts: inside}) != p.KeyText(&policy.Request{Parts: parts})
 }
 
 // addressFallback returns a key part such as "user|ip" for which the override gives an address,
