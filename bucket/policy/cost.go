@@ -350,7 +350,7 @@ func newWeigher(w *Weights, attrs map[string]Attribute) *weigher {
 			}
 		}
 		if out.normalizer == asRoute {
-			pattern = parameter.ReplaceAllLiteralString(pattern, "_") // more specific than "*"
+			pattern = parameter.ReplaceAllLiteralString(RouteTemplate(pattern), "_") // more specific than "*"
 		}
 		return len(pattern) - strings.Count(pattern, "*")
 	}

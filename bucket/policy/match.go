@@ -72,8 +72,8 @@ func (s *Set) Match(req *Request, into []*Policy) ([]*Policy, error) {
 			continue
 		}
 		if r, ok := routingOf(req, value); ok {
-			// patterns[0] is empty or value, which has been searched.
-			others := [...]string{r.path, r.spelling, r.decoded[0], r.decoded[1], r.patterns[1]}
+			// patterns[0] and upstream[0] are empty or value, which has been searched.
+			others := [...]string{r.path, r.spelling, r.decoded[0], r.decoded[1], r.patterns[1], r.upstream[1]}
 			for _, other := range slices.Compact(others[:]) {
 				if other != "" {
 					m.search(other, try)
@@ -358,7 +358,7 @@ func (s *patternSet) add(text string) {
 
 // addTemplate makes the parameters of a route, which has been added, match segments.
 func (s *patternSet) addTemplate(route string) {
-	if !strings.Contains(route, "{") {
+	if !strings.Contains(RouteTemplate(route), "{") {
 		return
 	}
 	if s.templates == nil {

@@ -17,8 +17,8 @@ import (
 // only the verbatim route, because some servers treat the other spelling as a different route.
 // These are Definition.Exempt, Policy.Not, and the When of a policy that replaces others.
 //
-// In a route, {name} matches one segment of the path. If the request has passed a router, both its path
-// and the router's pattern are compared.
+// In a route, {name} matches one segment of the path, and so do :name and <name> (see RouteTemplate). If the
+// request has passed a router, both its path and the router's pattern are compared.
 //
 // A condition that applies a limit is read generously, and one that frees a request is not. So a
 // limit on the "method" GET also applies to HEAD. A limit also matches what a miswritten value must

@@ -19,6 +19,10 @@ const (
 	localRouteAttribute = "route_local"
 )
 
+// upstreamAttribute is set by the LLM proxy. There the route is the path at the provider, and the path that
+// was sent starts with the upstream's name.
+const upstreamAttribute = "upstream"
+
 // A routing is all that a request says about its route.
 type routing struct {
 	patterns [2]string // of routers; either may be ""
@@ -27,6 +31,9 @@ type routing struct {
 	// decoded is the path with its encoded slashes decoded, before and after its dot segments are resolved. Many
 	// gateways and frameworks route by one of these. Both are "" if it has no such slash.
 	decoded [2]string
+	// upstream has the path at the provider, and the path without the upstream's name. Both are "" except at
+	// the LLM proxy. Unlike the others, they are not readings of which a server may choose one.
+	upstream [2]string
 }
 
 // routingOf returns the routing of req, or false if route is all that is known.
@@ -49,6 +56,14 @@ func routingOf(req *Request, route string) (r routing, ok bool) {
 		r.patterns[0] = route
 	}
 	r.patterns[1] = req.Attributes[localRouteAttribute]
+	if name := req.Attributes[upstreamAttribute]; name != "" && sent == r.path {
+		if rest, ok := strings.CutPrefix(sent[1:], name); ok && strings.HasPrefix(rest, "/") {
+			r.upstream = [...]string{route, rest}
+			if hasEncodedSlash(route) { // in the name of a model
+				r.decoded = decodedPaths(route)
+			}
+		}
+	}
 	return r, true
 }
 
@@ -84,6 +99,11 @@ func (t *test) holdsRoute(r *routing) bool {
 			return true
 		}
 	}
+	for _, path := range r.upstream {
+		if path != "" && t.holds(path) {
+			return true
+		}
+	}
 	for i, path := range [...]string{r.path, r.spelling, r.decoded[0], r.decoded[1]} {
 		if isNew := i == 0 || path != "" && path != r.path; isNew && t.holds(path) != exempting {
 			return !exempting
@@ -95,8 +115,30 @@ func (t *test) holdsRoute(r *routing) bool {
 // parameter matches {name}, and the forms {name...} and {$} of net/http.
 var parameter = regexp.MustCompile(`\{(?:[\w-]+(?:\.\.\.)?|\$)\}`)
 
+// routerParameter matches a segment such as the :id of Express, or the <id> and <int:id> of Flask.
+var routerParameter = regexp.MustCompile(`^(?::([A-Za-z_]\w*)|<(?:(\w+):)?(\w+)>)$`)
+
+// RouteTemplate returns a route of a condition with {name} for each segment :name, <name> or
+// <type:name>, and with {name...} for <path:name>.
+func RouteTemplate(route string) string {
+	if !strings.ContainsAny(route, ":<") {
+		return route
+	}
+	segments := strings.Split(route, "/")
+	for i, segment := range segments {
+		if m := routerParameter.FindStringSubmatch(segment); m != nil && m[2] == "path" {
+			segments[i] = "{" + m[3] + "...}"
+		} else if m != nil {
+			segments[i] = "{" + m[1] + m[3] + "}"
+		}
+	}
+	return strings.Join(segments, "/")
+}
+
 // withWildcards returns a pattern that matches all that route does, and has "*" for its parameters.
-func withWildcards(route string) string { return parameter.ReplaceAllLiteralString(route, "*") }
+func withWildcards(route string) string {
+	return parameter.ReplaceAllLiteralString(RouteTemplate(route), "*")
+}
 
 // A templateIndex finds the routes with parameters that a path matches. The zero value is empty.
 type templateIndex struct {
@@ -111,6 +153,7 @@ type template struct {
 
 // add adds a route under an ID, if it has parameters.
 func (x *templateIndex) add(route string, id int) {
+	route = RouteTemplate(route)
 	parameters := parameter.FindAllString(route, -1)
 	if parameters == nil {
 		return
@@ -163,6 +206,11 @@ func (w *weigher) weightOf(p *Policy, req *Request) int64 {
 	for _, pattern := range r.patterns {
 		if pattern != "" {
 			best = min(best, w.rankText(pattern))
+		}
+	}
+	for _, path := range r.upstream {
+		if path != "" {
+			best = min(best, w.rank(path))
 		}
 	}
 	weight := w.at(min(best, w.rank(r.path)))

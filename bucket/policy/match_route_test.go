@@ -64,3 +64,23 @@ func TestWeightOfPathOrPattern(t *testing.T) {
 		}
 	}
 }
+
+// TestRouteAtLLMProxy has an upstream "groq" whose URL ends with /openai.
+func TestRouteAtLLMProxy(t *testing.T) {
+	req := routed("/openai/v1/models/m", "/groq/v1/models/m")
+	req.Attributes["upstream"] = "groq"
+	for route, want := range map[string]bool{
+		"/groq/v1/*": true, "/v1/*": true, "/openai/v1/*": true,
+		"/groq/v1/models/{m}": true, "/v1/models/{m}": true, "/openai/v1/models/{m}": true,
+		"/other/v1/*": false, "/groq/v2/*": false,
+	} {
+		set, err := policy.Parse("f", []byte(`{version: 1, exempt: [{route: "`+route+`"}], policies: {p: {when: {route: "`+
+			route+`"}, key: [], limits: {requests: 1/s}}}}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if found, _ := set.Match(req, nil); (len(found) == 1) != want || set.Exempt(req) != want {
+			t.Errorf("%s: %d policies match, and the exemption is %t, want %t", route, len(found), set.Exempt(req), want)
+		}
+	}
+}

@@ -116,7 +116,7 @@ func tenantOf(attributes map[string]string) (hash uint64) {
 		}
 	}
 	for name, value := range attributes {
-		if name != "route" && name != "model" {
+		if name != "route" && name != "route_path" && name != "model" {
 			hash ^= maphash.Comparable(modelSeed, [2]string{name, value})
 		}
 	}

@@ -19,7 +19,10 @@ import (
 const endUserAttribute = "end_user"
 
 // ownAttributes identify the customer or select prices, so a caller must not state them.
-var ownAttributes = []string{"user", "tenant", "tier", "api_key", "ip", "upstream", "route", "method", "model", "service_tier"}
+var ownAttributes = []string{
+	"user", "tenant", "tier", "api_key", "ip", "upstream", "route", "route_path", "route_local", "method", "model",
+	"service_tier",
+}
 
 var attributeName = regexp.MustCompile(`^[\pL\d_.-]+$`)
 

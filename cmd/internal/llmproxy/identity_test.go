@@ -39,6 +39,7 @@ func TestKeyInEveryPlace(t *testing.T) {
 		want := map[string]string{
 			"api_key": annKey, "user": "ann", "tenant": "acme", "tier": "paid", "ip": "127.0.0.1",
 			"method": "POST", "host": "127.0.0.1", "upstream": "ai", "route": "/v1/chat/completions", "model": "m",
+			"route_path": "/ai/v1/chat/completions",
 		}
 		if !maps.Equal(res.attributes, want) {
 			t.Errorf("attributes are %v, want %v", res.attributes, want)

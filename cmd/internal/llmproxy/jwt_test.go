@@ -43,6 +43,7 @@ func TestJWTInEveryPlace(t *testing.T) {
 		want := map[string]string{
 			"user": "ann", "tenant": "acme", "tier": "pro", "ip": "127.0.0.1",
 			"method": "POST", "host": "127.0.0.1", "upstream": "ai", "route": "/v1/chat/completions", "model": "m",
+			"route_path": "/ai/v1/chat/completions",
 		}
 		if !maps.Equal(res.attributes, want) {
 			t.Errorf("attributes are %v, want %v", res.attributes, want)

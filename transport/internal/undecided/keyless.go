@@ -80,6 +80,7 @@ func requestPatterns(c policy.Condition) (all []string) {
 		return []string{method + ".*"}
 	}
 	for _, route := range c["route"].OneOf {
+		route = policy.RouteTemplate(route)
 		if len(wildcard.FindAllString(route, -1)) <= maxWildcards {
 			all = append(all, method+routePattern(route))
 		}
