@@ -46,8 +46,8 @@ const MaxTextBytes = 1 << 20
 //     condition, or any in a list. See [Condition].
 //   - on_missing: refuse (the default), deny or skip, for requests with an incomplete key.
 //   - tiers, overrides: other limits, or "unlimited: true", by the attribute tier and by key. Here a
-//     map changes only the limits that it names. In a list, a limit inherits how the limit of the same
-//     name counts. A tier may have share and keep_back. See [Plan].
+//     map changes only the limits that it names. In a list, a limit inherits what it omits, except
+//     amounts, from the limit of the same name. A tier may have share and keep_back. See [Plan].
 //   - formerly: the name before a rename, also for a limit. See Policy.Formerly.
 //   - with, replaces: names of other policies. See Policy.With and Policy.Replaces.
 //   - cost: weights for one unit, the estimate for reservations, and "after: true" to charge when a
@@ -87,12 +87,28 @@ const MaxTextBytes = 1 << 20
 // The error is a *[ParseError] with the line and column of every problem. For invalid YAML it has only
 // the first problem, because the rest cannot be parsed.
 func Parse(name string, text []byte) (*Set, error) {
-	r := &reader{file: name, inheritance: inheritance{hasBudgets: true}}
-	s, err := r.set(text)
-	// A stored file must load, also if its limits are valid only without what they inherit. Package
-	// review reports what its lists omit.
-	if err != nil && r.inheritance.differs {
-		if former, err := (&reader{file: name, inheritance: inheritance{isFormer: true}}).set(text); err == nil {
+	read := func(version readingVersion) (*Set, inheritance, error) {
+		r := &reader{file: name, inheritance: inheritance{version: version, hasBudgets: version != reading6}}
+		s, err := r.set(text)
+		return s, r.inheritance, err
+	}
+	s, found, err := read(currentReading)
+	if heir := found.differsFrom7; heir != nil {
+		switch former, _, formerErr := read(reading7); {
+		case formerErr == nil && err == nil:
+			s.readings = &readings{current: s, former: former}
+			former.readings = s.readings
+		// A stored file must load, also if its limits are valid only without what they inherit. Package
+		// review reports what its lists omit.
+		case formerErr == nil:
+			return former, nil
+		case err == nil:
+			s.words = append(s.words, Word{inheritedWord, levelOf(inheritedWord), heir.Line, heir.Column})
+			slices.SortStableFunc(s.words, func(a, b Word) int { return a.Line - b.Line })
+		}
+	}
+	if err != nil && found.differsFrom6 {
+		if former, _, err := read(reading6); err == nil {
 			return former, nil
 		}
 	}

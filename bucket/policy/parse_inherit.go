@@ -1,7 +1,9 @@
 package policy
 
 import (
+	"cmp"
 	"slices"
+	"strconv"
 
 	"go.yaml.in/yaml/v3"
 
@@ -9,24 +11,52 @@ import (
 )
 
 // The list of a tier or an override decides which limits exist. Each shares its bucket with the limit of the same
-// name in the policy, its namesake, and so inherits how that counts: the unit, the algorithm and the window, and also
-// notify and on_unreachable. It inherits nothing that admits more: burst, overage, when and shadow.
+// name in the policy, its namesake, and inherits every field of it that it omits, except amounts.
 
-// inheritance is the reader's state for the lists of tiers and overrides. The former reading is that of
-// cluster version 6, which a stored file keeps if it is invalid otherwise.
+// A readingVersion selects what lists inherit. The former readings are named after their cluster versions.
+// A stored file keeps one if it is invalid otherwise.
+type readingVersion int
+
+const (
+	currentReading readingVersion = iota
+	reading7                      // only unit, algorithm, zone, starts, notify and on_unreachable
+	reading6                      // only notify and on_unreachable
+)
+
+// inheritance is the reader's state for the lists of tiers and overrides.
 type inheritance struct {
-	// isFormer selects the former reading, which inherits only notify and on_unreachable.
-	isFormer bool
-	// hasBudgets makes 10/day in a map a quota. Stored overrides and the former reading keep the rate.
+	version readingVersion
+	// hasBudgets makes 10/day in a map a quota. Stored overrides and reading6 keep the rate.
 	hasBudgets bool
-	// differs is set once a limit has been read differently than in the former reading.
-	differs bool
+	// overages has the percentages in the current policy as they are written. A Limit has them rounded down.
+	overages map[quotaID]*yaml.Node
+	// differsFrom7 is the first item that reading7 reads differently, or nil.
+	differsFrom7 *yaml.Node
+	// differsFrom6 is set once a limit has been read differently than in reading6.
+	differsFrom6 bool
+}
+
+// A quotaID tells the quotas of a policy and of its tiers apart.
+type quotaID struct {
+	name         string
+	count, burst int64
+}
+
+// noteOverage records the overage of a limit that was read from item.
+func (x *inheritance) noteOverage(name string, l *Limit, item *yaml.Node) {
+	id, overage := quotaID{name, l.Count, l.Burst}, field(item, "overage")
+	if _, isKnown := x.overages[id]; !isKnown && x.overages != nil {
+		x.overages[id] = overage
+	}
 }
 
 // listNames returns the names of the limits in a list, with the default names for unnamed ones.
 func listNames(policy string, list *yaml.Node) []string {
 	limits := make([]Limit, len(list.Content))
 	for i, item := range list.Content {
+		if item == nil { // an invalid entry of a map
+			continue
+		}
 		if name := field(item, "name"); name != nil {
 			limits[i].Name = name.Value
 		}
@@ -58,14 +88,28 @@ func namesakeOf(item *yaml.Node, name string, layers [][]Limit) *Limit {
 	return nil
 }
 
-// heir is reader.limit for an item of a list that has a namesake.
-func (r *reader) heir(item *yaml.Node, where string, defaults behaviour, namesake *Limit) (l Limit, b behaviour, ok bool) {
+// isPaired reports whether an item of a list certainly stands for the same requests as its namesake: it is
+// named, or the list has an item for each limit beside the namesake.
+func isPaired(item, list *yaml.Node, namesake *Limit, layers [][]Limit) bool {
+	return field(item, "name") != nil || slices.ContainsFunc(layers, func(limits []Limit) bool {
+		i := slices.IndexFunc(limits, func(l Limit) bool { return l.Name == namesake.Name })
+		return i >= 0 && &limits[i] == namesake && len(limits) == len(list.Content)
+	})
+}
+
+// heir is reader.limit for an item of a list that has a namesake. Unless the two are paired, the item
+// inherits only how the namesake counts.
+func (r *reader) heir(item *yaml.Node, where string, defaults behaviour, namesake *Limit, paired bool) (
+	l Limit, b behaviour, ok bool,
+) {
+	inheritsCounting := r.inheritance.version != reading6
+	inheritsAll := r.inheritance.version == currentReading && paired
 	omits := func(name string) bool { return field(item, name) == nil }
 	// What decides how the item is parsed is inherited first, by adding fields to a copy of its YAML.
 	// The other fields are set in the parsed limit.
 	whole := *item
 	whole.Content = slices.Clone(item.Content)
-	if !r.inheritance.isFormer && omits(inFlightField) && !namesake.InFlight {
+	if inheritsCounting && omits(inFlightField) && !namesake.InFlight {
 		if omits("unit") && unitOf(namesake.Unit) != Requests {
 			whole.Content = append(whole.Content, textNode("unit", item), textNode(namesake.Unit, item))
 		}
@@ -74,8 +118,16 @@ func (r *reader) heir(item *yaml.Node, where string, defaults behaviour, namesak
 			r.complete(&whole, namesake)
 		}
 	}
+	countsOtherwise := len(whole.Content) > len(item.Content)
+	if inheritsAll && r.inheritFields(&whole, defaults, namesake) {
+		r.inheritance.differsFrom7 = cmp.Or(r.inheritance.differsFrom7, item)
+	}
 	l, b, ok = r.limit(&whole, where, defaults, nil)
 	written := l
+	if inheritsAll && omits("when") && len(namesake.When) > 0 {
+		l.When = namesake.When
+		r.inheritance.differsFrom7 = cmp.Or(r.inheritance.differsFrom7, item)
+	}
 	if omits("on_unreachable") {
 		l.OnUnreachable = namesake.OnUnreachable
 	}
@@ -83,15 +135,42 @@ func (r *reader) heir(item *yaml.Node, where string, defaults behaviour, namesak
 		if omits(notifyField) {
 			l.Notify = namesake.Notify
 		}
-		if !r.inheritance.isFormer && omits("zone") {
+		if inheritsCounting && omits("zone") {
 			l.Zone = namesake.Zone
 		}
-		if !r.inheritance.isFormer && omits("starts") && l.Calendar == bucket.Month {
+		if inheritsCounting && omits("starts") && l.Calendar == bucket.Month {
 			l.Starts, l.StartsBy = namesake.Starts, namesake.StartsBy
 		}
 	}
-	// Whatever has changed the bucket is something that the former reading does not inherit.
-	countsOtherwise := len(whole.Content) > len(item.Content) || l.Limit != written.Limit || l.StartsBy != written.StartsBy
-	r.inheritance.differs = r.inheritance.differs || countsOtherwise
+	// Whatever has changed the bucket is something that reading6 does not inherit.
+	countsOtherwise = countsOtherwise || l.Limit != written.Limit || l.StartsBy != written.StartsBy
+	r.inheritance.differsFrom6 = r.inheritance.differsFrom6 || countsOtherwise
 	return l, b, ok
+}
+
+// inheritFields adds to item the overage of namesake, and those of its settings that differ from the policy's
+// defaults, unless item has them. It reports whether it has added any.
+func (r *reader) inheritFields(item *yaml.Node, defaults behaviour, namesake *Limit) bool {
+	written := len(item.Content)
+	add := func(name string, value *yaml.Node, differs bool) {
+		if differs && field(item, name) == nil {
+			item.Content = append(item.Content, textNode(name, item), value)
+		}
+	}
+	boolean := func(is bool) *yaml.Node {
+		n := textNode(strconv.FormatBool(is), item)
+		n.Tag = "!!bool"
+		return n
+	}
+	add("shadow", boolean(namesake.Shadow), namesake.Shadow != defaults.shadow)
+	// Concurrency limits and credits fix the other settings themselves.
+	if namesake.InFlight || namesake.Credits || field(item, inFlightField) != nil || field(item, creditsField) != nil {
+		return len(item.Content) > written
+	}
+	add("consistency", textNode(consistencies[namesake.Consistency], item), namesake.Consistency != defaults.consistency)
+	add("on_owner_loss", textNode(namesake.OwnerLoss.String(), item), namesake.OwnerLoss != defaults.onOwnerLoss)
+	add("durable", boolean(namesake.Durable), namesake.Durable != defaults.durable)
+	overage := r.inheritance.overages[quotaID{namesake.Name, namesake.Count, namesake.Burst}]
+	add("overage", overage, overage != nil && field(item, "quota") != nil)
+	return len(item.Content) > written
 }

@@ -19,8 +19,11 @@ const OldestLanguageLevel = 16
 // The fields of a new mapping go in the same entry as the field that contains it.
 var language = [][]string{
 	{"policy.formerly", "limit.formerly", "file.discard"},
-	{"usage.name"},
+	{"usage.name", inheritedWord},
 }
+
+// inheritedWord is the word for a list that is invalid in the reading of cluster version 7.
+const inheritedWord = "a limit that is valid only with the fields that it inherits"
 
 // LanguageLevel returns the level of the policy language that this version supports. The level
 // increases whenever the language gains new syntax.

@@ -455,7 +455,7 @@ func (r *reader) amountField(key, value *yaml.Node, base *Limit) string {
 	case timeUnits[period] == 0, baseIsQuota:
 		return "quota"
 	case r.inheritance.hasBudgets && r.isBudget(key.Value, timeUnits[period], base):
-		r.inheritance.differs = true
+		r.inheritance.differsFrom6 = true
 		return "quota"
 	}
 	return "rate"

@@ -153,6 +153,7 @@ func (r *reader) policy(name, n *yaml.Node) {
 	}
 	defaults := r.behaviour(m, where, behaviour{})
 	r.queueSettings(m, where, p, nodes, defaults)
+	r.inheritance.overages = map[quotaID]*yaml.Node{}
 	r.plan(m, where, p, nodes, defaults)
 	ownLimits := namedLimits(p.Name, p.Limits)
 	p.Tiers = r.plans(m.values["tiers"], where, "tier", p, defaults, ownLimits)
@@ -327,24 +328,27 @@ func (r *reader) limits(n *yaml.Node, where string, p *Policy, nodes map[fieldRe
 		n, bases = r.expandMap(n, where+"limits: ", layers...)
 	}
 	var perLimit []behaviour
-	var names []string
-	if !isMap {
-		names = listNames(p.Name, n)
-	}
+	names := listNames(p.Name, n)
 	for i, node := range n.Content {
 		limitWhere := fmt.Sprintf("%slimit %d: ", where, i+1)
 		if isMap && node != nil {
 			limitWhere = fmt.Sprintf("%slimit %s: ", where, quoted(field(node, "name").Value))
 		}
-		read := r.limit
+		var namesake *Limit
 		if !isMap && node.Kind == yaml.MappingNode {
-			if bases[i] = namesakeOf(node, names[i], layers); bases[i] != nil {
-				read = r.heir
-			}
+			namesake = namesakeOf(node, names[i], layers)
 		}
-		l, b, ok := read(node, limitWhere, defaults, bases[i])
+		var l Limit
+		var b behaviour
+		var ok bool
+		if namesake != nil {
+			l, b, ok = r.heir(node, limitWhere, defaults, namesake, isPaired(node, n, namesake, layers))
+		} else {
+			l, b, ok = r.limit(node, limitWhere, defaults, bases[i])
+		}
 		if ok {
 			nodes[fieldRef{"limits", i}] = node
+			r.inheritance.noteOverage(names[i], &l, node)
 		} else {
 			l.Limit = bucket.Limit{Count: int64(-1 - i)} // a placeholder that duplicates no other limit
 		}

@@ -111,7 +111,7 @@ func TestListInheritsFromNamesake(t *testing.T) {
   tiers: {pro: {limits: [{name: budget, quota: 30/month}]}}}}`)
 	p, _ := set.Policy("p")
 	limits := p.Tiers["pro"].Limits
-	if l := limits[0]; len(limits) != 1 || l.Unit != "tokens" || l.Zone != "Asia/Tokyo" || l.Starts != 5 || len(l.Notify) != 1 || l.Overage() != 0 {
+	if l := limits[0]; len(limits) != 1 || l.Unit != "tokens" || l.Zone != "Asia/Tokyo" || l.Starts != 5 || len(l.Notify) != 1 || l.Overage() != 3 {
 		t.Errorf("the tier has %+v", limits)
 	}
 }

@@ -27,6 +27,7 @@ type Set struct {
 	text      string
 	words     []Word             // the words in text that language lists
 	renamed   map[string]*Policy // by Formerly
+	readings  *readings          // nil if all clusters read the text alike
 	def       Definition         // the set's definition, without Policies
 }
 

@@ -107,8 +107,8 @@ func (a *ambiguities) checkBudget(l limit) {
 		amount, strings.TrimSpace(count), cmp.Or(period, "PERIOD"))
 }
 
-// checkRepeated warns if l, in the list of a tier or an override, differs from the first limit of
-// its name in more than its amount.
+// checkRepeated reports if l, in the list of a tier or an override, counts something else than the first limit
+// of its name, or could not inherit a field from it.
 func (a *ambiguities) checkRepeated(first, l limit) {
 	line := a.doc().find(first.path()...).Line
 	if l.unit() != first.unit() || l.kind() != first.kind() {
@@ -119,17 +119,20 @@ func (a *ambiguities) checkRepeated(first, l limit) {
 		}
 		return
 	}
+	if first.list[2] != "limits" { // tiers inherit nothing from each other
+		return
+	}
 	for _, f := range []struct {
 		field, neutral string
-		differs        bool
+		isLost         bool
 	}{
-		{"overage", "0%", first.Overage() > 0},
-		{"when", "{}", len(first.When) > 0},
+		{"overage", "0%", first.Overage() > 0 && l.Overage() == 0 && l.Count >= first.Count},
+		{"when", "{}", len(first.When) > 0 && len(l.When) == 0},
 		{"shadow", fmt.Sprint(l.Shadow), l.Shadow != first.Shadow},
 	} {
-		if f.differs && l.Most() > 0 && first.has(f.field) && !l.has(f.field) {
-			a.warnf(l.path(), "the limit named %q has %q on line %d, which a list does not inherit: "+
-				"repeat the field here, or write %[2]s: %[4]s", l.Name, f.field, line, f.neutral)
+		if f.isLost && l.Most() > 0 && first.has(f.field) && !l.has(f.field) {
+			a.errorf(l.path(), "it is unclear whether this limit inherits %q from the limit on line %d: "+
+				"repeat the field here, or write %[1]s: %[3]s", f.field, line, f.neutral)
 		}
 	}
 }

@@ -129,7 +129,7 @@ func TestAmbiguities(t *testing.T) {
 	for field, neutral := range map[string]string{
 		"overage: 20%": "overage: 0%", "when: {model: x}": "when: {}", "shadow: true": "shadow: false",
 	} {
-		text := "limits: [{quota: 100/month, " + field + "}], tiers: {pro: {limits: [{quota: 200/month, %s}]}}"
+		text := "limits: [{quota: 100/month, " + field + "}, {rate: 1/s}], tiers: {pro: {limits: [{quota: 200/month, %s}]}}"
 		all = append(all, spellings{text, "", "write " + neutral, []string{field, neutral}})
 	}
 	for _, c := range all {
