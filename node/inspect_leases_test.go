@@ -18,7 +18,7 @@ func leasedCluster(t *testing.T) []*Node {
 version: 1
 policies:
   hot: {key: [user], limits: [{rate: 100k/s}, {rate: 1M/min}]}
-  few: {key: [user, path], limits: [{rate: 3/h}]}
+  few: {key: [user, page], limits: [{rate: 3/h}]}
 `))
 	if err != nil {
 		t.Fatal(err)

@@ -132,12 +132,12 @@ func TestPatternBehindStripPrefix(t *testing.T) {
 func TestWarningsAreLoggedOnce(t *testing.T) {
 	var log bytes.Buffer
 	l := limiterWith(t, limit.Config{Logger: slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))},
-		"p: {when: {host: 'a.example:80'}, key: [route], limits: [{rate: 1/d}]}")
+		"p: {when: {customer: absent, custmer: x}, key: [route], limits: [{rate: 1/d}]}")
 	mux := http.NewServeMux()
 	mux.Handle("/", l.Handler(emptyPage))
 	wantStatuses(t, mux, "/a", "", 200, 200)
 	l.Close()
-	for _, want := range []string{"matches every port", "catch-all pattern"} {
+	for _, want := range []string{"elsewhere in this file", "catch-all pattern"} {
 		if strings.Count(log.String(), want) != 1 {
 			t.Errorf("want %q once in:\n%s", want, &log)
 		}

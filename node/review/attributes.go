@@ -15,6 +15,12 @@ var builtinAttributes = []string{
 	"route", "host", "method", "ip", policy.TierAttribute, envoyDomain, envoyDescriptor,
 }
 
+// identityAttributes lists the attributes that API keys, JWTs and the LLM proxy set.
+var identityAttributes = []string{"user", "tenant", "model", "upstream"}
+
+// routeSynonyms lists what other programs call the route.
+var routeSynonyms = []string{"path", "uri", "url"}
+
 // commonAttributes lists frequently used attribute names, which are assumed to be spelled
 // correctly.
 var commonAttributes = []string{"user", "tenant", "customer", "client", "model", "team", "account", "api_key"}
@@ -31,13 +37,15 @@ type use struct {
 	fromEnvoy    bool // chosen by Envoy's configuration, which may use any name
 }
 
-// checkAttributes reports attribute names that look like misspellings of a built-in attribute
-// or of another name in the file.
+// checkAttributes refuses undeclared names that look like a standard attribute, and warns of those that
+// look like another name in the file.
 func (r *reviewer) checkAttributes() {
 	uses := r.attributeUses()
 	count := map[string]int{}
 	var names []string // in the order of the text
+	sentByEnvoy := map[string]bool{}
 	for _, u := range uses {
+		sentByEnvoy[u.name] = sentByEnvoy[u.name] || u.fromEnvoy
 		count[u.name]++
 		if count[u.name] == 1 {
 			names = append(names, u.name)
@@ -45,10 +53,10 @@ func (r *reviewer) checkAttributes() {
 	}
 	for _, u := range uses {
 		_, declared := r.def.Attributes[u.name]
-		if declared || u.fromEnvoy || slices.Contains(builtinAttributes, u.name) {
+		if declared || sentByEnvoy[u.name] || slices.Contains(builtinAttributes, u.name) {
 			continue
 		}
-		if intended := correction(u.name, builtinAttributes); intended != "" {
+		if intended := r.standardName(u.name); intended != "" {
 			r.errorf(u.path, "attribute %q is not built in: did you mean %q? If your own code sends it, "+
 				"write attributes: {%s: {}} above the policies", u.name, intended, yamlName(u.name))
 		} else if len(names) > maxNames {
@@ -59,7 +67,7 @@ func (r *reviewer) checkAttributes() {
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.def.Attributes)) {
-		if count[name] > 0 {
+		if count[name] > 0 || r.def.APIKeys != nil && name == r.def.APIKeys.Attribute {
 			continue
 		}
 		known := slices.Concat(names[:min(len(names), maxNames)], builtinAttributes)
@@ -68,6 +76,18 @@ func (r *reviewer) checkAttributes() {
 				"attribute %q: no policy uses it, and it does not apply to %q: did you mean %q?", name, intended, intended)
 		}
 	}
+}
+
+// standardName returns the standard attribute that is probably meant by another name, or "".
+func (r *reviewer) standardName(name string) string {
+	if slices.Contains(routeSynonyms, folded(name)) {
+		return "route"
+	}
+	standard := slices.Concat(builtinAttributes, identityAttributes)
+	if r.def.APIKeys != nil {
+		standard = append(standard, r.def.APIKeys.Attribute)
+	}
+	return correction(name, standard)
 }
 
 // inEnvoyPolicy reports whether path leads into a policy for Envoy descriptors, whose names and
@@ -97,7 +117,9 @@ func intendedName(name string, names []string, count map[string]int) string {
 func (r *reviewer) attributeUses() (all []use) {
 	add := func(name string, path ...string) {
 		at := r.doc.find(path...)
-		all = append(all, use{name, slices.Clone(path), at.Line, at.Column, r.inEnvoyPolicy(path)})
+		_, hasDomain := r.doc.scalar("policies", path[1], "when", envoyDomain)
+		isEntry := hasDomain && slices.Contains(routeSynonyms, name) // of a descriptor
+		all = append(all, use{name, slices.Clone(path), at.Line, at.Column, r.inEnvoyPolicy(path) || isEntry})
 	}
 	r.forEachCondition(func(c policy.Condition, path ...string) {
 		for _, name := range slices.Sorted(maps.Keys(c)) {

@@ -149,7 +149,7 @@ func loosened(name string, t policy.Test) policy.Test {
 	case "route":
 		t.OneOf = slices.Clone(t.OneOf)
 		for i, route := range t.OneOf {
-			t.OneOf[i] = routeTemplate.ReplaceAllString(route, "*")
+			t.OneOf[i] = routeTemplate.ReplaceAllString(policy.RouteTemplate(route), "*")
 		}
 	}
 	return t

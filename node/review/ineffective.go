@@ -52,12 +52,10 @@ func (r *reviewer) checkUnlimited(p *policy.Policy) {
 	}
 }
 
-// checkZeroLimits reports limits that deny every request, unless the file confirms the intent
-// by setting both the rate and the burst to 0. A limit for only some requests, such as a tier's,
-// may be blocked by its rate alone.
-func (r *reviewer) checkZeroLimits(p *policy.Policy) {
+// checkZeroBursts refuses a burst of 0 beside an amount that is not 0.
+func (r *reviewer) checkZeroBursts(p *policy.Policy) {
 	r.forEachLimit(p, func(l *policy.Limit, path ...string) {
-		if l.Most() > 0 {
+		if l.Most() > 0 || l.InFlight {
 			return
 		}
 		field, zeroAmount := "rate", "0/s"
@@ -65,22 +63,9 @@ func (r *reviewer) checkZeroLimits(p *policy.Policy) {
 			field, zeroAmount = "quota", "0/day"
 		}
 		amount, _ := r.doc.scalar(append(path, field)...)
-		if single, _ := r.doc.scalar(path...); single != "" { // the short form in a map of limits
-			amount = single
-		}
-		_, hasBurst := r.doc.scalar(append(path, "burst")...)
-		zero, forAll := strings.HasPrefix(amount, "0"), path[2] == "limits" && len(l.When) == 0
-		switch {
-		case l.InFlight && forAll:
-			r.warnf(path, "policy %q: in_flight of 0 denies every request: "+
-				"if that is intended, write rate: 0/s and burst: 0 instead", p.Name)
-		case l.InFlight:
-		case hasBurst && !zero:
+		if _, hasBurst := r.doc.scalar(append(path, "burst")...); hasBurst && !strings.HasPrefix(amount, "0") {
 			r.errorf(append(path, "burst"), "policy %q: a burst of 0 denies every request, whatever the %s: "+
 				"remove it, or also write %s: %s if that is intended", p.Name, field, field, zeroAmount)
-		case zero && !hasBurst && forAll:
-			r.warnf(append(path, field), "policy %q: a %s of 0 denies every request: "+
-				"if that is intended, also write burst: 0", p.Name, field)
 		}
 	})
 }

@@ -20,6 +20,7 @@ type Report struct{ Errors, Warnings []policy.Problem }
 
 // File reviews a set that was parsed from the named file. The report of a set without a text is empty.
 func File(name string, set *policy.Set) (r Report) {
+	set = set.Reading(true)
 	text := []byte(set.Text())
 	if len(text) == 0 {
 		return r
@@ -93,14 +94,14 @@ func mistakes(name string, text []byte, set *policy.Set) Report {
 	r.checkTierSpelling()
 	r.checkUnits()
 	r.checkPrices()
-	r.checkRoutes()
 	for i := range r.def.Policies {
 		p := &r.def.Policies[i]
+		r.checkWeights(p)
 		r.checkContradiction(p)
 		r.checkLimitConditions(p)
 		r.checkAbsentKey(p)
 		r.checkTrueAsPresent(p)
-		r.checkZeroLimits(p)
+		r.checkZeroBursts(p)
 		r.checkExempt(p)
 		r.checkReplaced(p)
 		r.checkUnlimited(p)

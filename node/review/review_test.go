@@ -111,18 +111,11 @@ policies:
   b: {when: {route: /A/}, key: [], limits: [{rate: 1/s}]}
   c: {when: {route: /B, not: {route: /b}}, key: ["route|x"], limits: [{rate: 1/s}]}
   d: {when: {route: ["/a*", "/x//%79?z", "/50%25", "/", "/u/*/"]}, key: [], limits: [{rate: 1/s}]}`,
-			`f:4:22: policy "a": route "/a" also matches "/A/" of policy "b", because many servers treat them as equal: ` +
-				`if yours does not, write not: {route: "/A/"}
-f:4:26: policy "a": route "/b" also matches "/B" of policy "c", because many servers treat them as equal: ` +
-				`if yours does not, write not: {route: "/B"}
-f:5:14: policy "b": route "/A/" also matches "/a" of policy "a", because many servers treat them as equal: ` +
-				`if yours does not, write not: {route: "/a"}
-f:7:29: route: "/x//%79?z" never matches, because a route has no query: write "/x/y"`},
+			`f:7:29: route: "/x//%79?z" never matches, because a route has no query: write "/x/y"`},
 		{"ports of hosts", `
 exempt: [{host: "A.example:8443"}]
 policies: {a: {when: {host: [a.example, "[::1]", "::1", "[::1]:80"]}, key: [], limits: [{rate: 1/s}]}}`,
-			`f:3:11: host: "A.example:8443" matches every port, not only 8443, because clients choose the port in the Host header: write "a.example"
-f:4:57: host: "[::1]:80" matches every port, not only 80, because clients choose the port in the Host header: write "[::1]"`},
+			""},
 		{"overrides of networks", `
 attributes: {ip: {ipv4: 24}}
 policies: {a: {key: [ip], limits: [{rate: 1/s}], overrides: {10.0.0.1: {unlimited: true}, 10.0.1.0/24: {unlimited: true}}}}`,

@@ -32,7 +32,7 @@ policies:
   login: {when: {rout: /v1/login}, key: [user], limits: [{rate: 5/min}]}
   api: {when: {user: present}, key: [usr], limits: [{rate: 5/min}]}`, `
 f:4:18: attribute "rout" is not built in: did you mean "route"? If your own code sends it, write attributes: {rout: {}} above the policies
-f:5:38: attribute "usr" differs from "user" elsewhere in this file: did you mean "user"?`},
+f:5:38: attribute "usr" is not built in: did you mean "user"? If your own code sends it, write attributes: {usr: {}} above the policies`},
 		{"everywhere", `
 attributes: {api_kye: {hash: true}, used: {hash: true}}
 exempt: [{Host: a.example}]
@@ -47,15 +47,15 @@ policies:
 f:3:14: attribute "api_kye": no policy uses it, and it does not apply to "api_key": did you mean "api_key"?
 f:4:11: attribute "Host" is not built in: did you mean "host"? If your own code sends it, write attributes: {Host: {}} above the policies
 f:7:35: attribute "metod" is not built in: did you mean "method"? If your own code sends it, write attributes: {metod: {}} above the policies
-f:8:11: attribute "tennat" differs from "tenant" elsewhere in this file: did you mean "tenant"?
-f:9:12: attribute "modle" differs from "model" elsewhere in this file: did you mean "model"?
+f:8:11: attribute "tennat" is not built in: did you mean "tenant"? If your own code sends it, write attributes: {tennat: {}} above the policies
+f:9:12: attribute "modle" is not built in: did you mean "model"? If your own code sends it, write attributes: {modle: {}} above the policies
 f:11:47: attribute "teir" is not built in: did you mean "tier"? If your own code sends it, write attributes: {teir: {}} above the policies
 f:12:77: attribute "hots" is not built in: did you mean "host"? If your own code sends it, write attributes: {hots: {}} above the policies`},
 		{"attributes of a program's own", `
-attributes: {usr: {hash: true}}
+attributes: {usr: {hash: true}, path: {}}
 policies:
   a: {when: {user: present, port: x, post: x, role: x, mode: x, model: y, id: x, code: z}, key: [usr], limits: [{rate: 5/min}]}
-  b: {when: {user_id: x, user_ip: y, key1: z, key2: z, router: z, path: z, zone: z, org: z, orgs: z}, key: [x], limits: [{rate: 5/min}]}`, ""},
+  b: {when: {user_id: x, user_ip: present, key1: z, key2: z, router: z, path: z, zone: z, org: z, orgs: z}, key: [x], limits: [{rate: 5/min}]}`, ""},
 		{"attributes of Envoy's configuration", `
 policies:
   a: {when: {domain: [x], descriptor: ["routes,Method"], routes: [a], not: [{Method: [get]}]}, key: [routes, Method], limits: [{rate: 5/min}]}`, ""},
@@ -73,7 +73,7 @@ policies:
   a: {key: [x, model], limits: {input_tokens: 5/s, output_tokens: 5/s, price: 5/day, in_flight: 3, requests: 1/s}}
   b: {key: [model], limits: {input_tokens: 5/s}}`, `
 f:3:1: prices: "output_tokens" has no price, so it costs nothing: add it, with a price of 0 if that is intended
-f:3:10: attribute "modle" differs from "model" elsewhere in this file: did you mean "model"?
+f:3:10: attribute "modle" is not built in: did you mean "model"? If your own code sends it, write attributes: {modle: {}} above the policies
 f:3:55: unit "Input_tokens" differs from "input_tokens" elsewhere in this file: did you mean "input_tokens"? If not, list both in the top-level "units"`},
 		{"prices that say all", `
 prices: {large: {input_tokens: 3, output_tokens: 0}, default: {input_tokens: 2, output_tokens: 0}}
@@ -83,9 +83,7 @@ policies:
 		{"maps that admit nothing", `
 policies:
   a: {key: [x], limits: {requests: 0/s, images: {rate: 5/s, burst: 0}, in_flight: 0}, tiers: {t: {limits: {in_flight: 0, requests: 0/s}}}}`, `
-f:4:26: policy "a": a rate of 0 denies every request: if that is intended, also write burst: 0
-f:4:61: policy "a": a burst of 0 denies every request, whatever the rate: remove it, or also write rate: 0/s if that is intended
-f:4:72: policy "a": in_flight of 0 denies every request: if that is intended, write rate: 0/s and burst: 0 instead`},
+f:4:61: policy "a": a burst of 0 denies every request, whatever the rate: remove it, or also write rate: 0/s if that is intended`},
 		{"limits that admit nothing", `
 policies:
   a: {key: [x], limits: [{rate: 5/min, burst: 0}, {rate: 0/s}, {quota: 0/day}]}
@@ -93,8 +91,6 @@ policies:
   b: {key: [x], limits: [{algorithm: pacer, rate: 5/s, burst: "0"}, {rate: 0/s, burst: 5}, {rate: 0/s, when: {x: y}}]}
   c: {key: [x], limits: [{rate: 5/s}], tiers: {t: {limits: [{rate: 0/s}]}}, overrides: {o: {limits: [{rate: 5/s, burst: 0}]}}}`, `
 f:4:40: policy "a": a burst of 0 denies every request, whatever the rate: remove it, or also write rate: 0/s if that is intended
-f:4:52: policy "a": a rate of 0 denies every request: if that is intended, also write burst: 0
-f:4:65: policy "a": a quota of 0 denies every request: if that is intended, also write burst: 0
 f:5:64: policy "d": a burst of 0 denies every request, whatever the quota: remove it, or also write quota: 0/day if that is intended
 f:6:56: policy "b": a burst of 0 denies every request, whatever the rate: remove it, or also write rate: 0/s if that is intended
 f:7:114: policy "c": a burst of 0 denies every request, whatever the rate: remove it, or also write rate: 0/s if that is intended`},
@@ -107,7 +103,7 @@ policies:
 f:3:11: route: "healthz" never matches, and is not corrected where it would lift a limit: write "/healthz"
 f:3:29: host: "https://a.example/x" never matches, because a host has no path: write host: "a.example" and route: "/x"
 f:5:33: method: "PSOT" is not a standard method: write "POST"
-f:5:78: route: "^/c$" never matches, because routes are not regular expressions: start with a slash, and use * for any text
+f:5:78: route: "^/c$" is not a route: write a path with * for any text and {name} for one segment, and a list for alternatives. Percent-encode special characters that the path itself has
 f:5:94: route: "https://a.example/e" never matches, because a route has no scheme or host: write "/e"
 f:6:14: user: "presnt" looks like a misspelling: write present, or put the value in quotes
 f:7:14: policy "c": "when" selects only the user "true", which is part of the key: write user: present to select any value, or put the value in quotes`},
@@ -171,15 +167,21 @@ f:9:44: policy "e" is unlimited, but policy "c" still limits its requests: add r
 func TestErrorsAndWarnings(t *testing.T) {
 	const limits = "key: [], limits: {requests: 1/s}"
 	for fields, want := range map[string]string{
-		"policies: {a: {when: {method: post, route: POST /a}, " + limits + "}}":                    "",
-		"policies: {a: {when: {mode: 'preset', route: '/*.*'}, " + limits + "}}":                   "",
-		"attributes: {hosts: {}}, policies: {a: {when: {hosts: x}, " + limits + "}}":               "",
-		"policies: {a: {when: {not: {method: get}}, " + limits + "}}":                              "error",
-		"exempt: [{route: GET /a}], policies: {}":                                                  "error",
-		"policies: {a: {" + limits + "}, b: {when: {route: v1/a}, replaces: [a], " + limits + "}}": "error",
-		"policies: {a: {when: {route: '/users/[0-9]+'}, " + limits + "}}":                          "error",
-		"policies: {a: {when: {route: '/v1/.*'}, " + limits + "}}":                                 "warning",
-		"policies: {a: {key: [], limits: {requests: 0/s}}}":                                        "warning",
+		"policies: {a: {when: {method: post, route: POST /a}, " + limits + "}}":                                           "",
+		"policies: {a: {when: {mode: 'preset', route: '/*.*'}, " + limits + "}}":                                          "",
+		"attributes: {hosts: {}}, policies: {a: {when: {hosts: x}, " + limits + "}}":                                      "",
+		"policies: {a: {when: {not: {method: get}}, " + limits + "}}":                                                     "error",
+		"exempt: [{route: GET /a}], policies: {}":                                                                         "error",
+		"policies: {a: {" + limits + "}, b: {when: {route: v1/a}, replaces: [a], " + limits + "}}":                        "error",
+		"policies: {a: {when: {route: '/users/[0-9]+'}, " + limits + "}}":                                                 "error",
+		"policies: {a: {when: {route: '/v1/.*'}, " + limits + "}}":                                                        "error",
+		"policies: {a: {key: [], limits: {requests: 0/s}}}":                                                               "",
+		"policies: {a: {when: {custmer: x}, key: [customer], limits: {requests: 1/s}}}":                                   "warning",
+		"policies: {a: {when: {domain: edge, path: /a}, " + limits + "}}":                                                 "",
+		"policies: {a: {key: [apiKey], limits: {requests: 1/s}}}":                                                         "",
+		"api_keys: {}, policies: {a: {key: [apiKey], limits: {requests: 1/s}}}":                                           "error",
+		"policies: {a: {cost: {by: route, weights: {'/a/.*': 2}}, key: [], limits: {requests: 9/s}}}":                     "error",
+		"policies: {a: {key: [], limits: [{rate: 1/h, when: {x: y}}, {rate: 1/s}], tiers: {t: {limits: [{rate: 9/s}]}}}}": "error",
 	} {
 		text := "{version: 1, " + fields + "}"
 		report := review.File("f", setOf(t, text))

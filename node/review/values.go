@@ -1,22 +1,13 @@
 package review
 
 import (
-	"fmt"
 	"maps"
-	"net"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
 )
-
-// methods lists the HTTP and WebDAV methods.
-var methods = []string{
-	"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "CONNECT", "TRACE", "QUERY",
-	"PROPFIND", "PROPPATCH", "MKCOL", "COPY", "MOVE", "LOCK", "UNLOCK", "SEARCH", "REPORT", "PURGE",
-}
 
 // checkValues refuses values in conditions that the attribute can never have. A value with one plausible
 // meaning gets it (see policy.Corrected), except where that would lift a limit.
@@ -37,7 +28,10 @@ func (r *reviewer) checkValues() {
 					continue
 				}
 				at := append(slices.Clone(path), name, text)
-				problem := valueProblem(name, text)
+				problem := valueProblem(name, text, c[name].OneOf)
+				if name == policy.TierAttribute {
+					problem = r.tierListProblem(text)
+				}
 				isRouteName := name == "route" && mayBeName && !strings.Contains(text, "/")
 				if problem == "" && r.lifts(path) && !isRouteName {
 					problem = uncorrected(name, text)
@@ -47,37 +41,39 @@ func (r *reviewer) checkValues() {
 				}
 				if problem != "" {
 					r.errorf(at, "%s: %q %s", name, text, problem)
-				} else if warning := valueWarning(name, text); warning != "" {
-					r.warnf(at, "%s: %q %s", name, text, warning)
 				}
 			}
 		}
 	})
 }
 
-// regularExpression matches syntax that paths hardly ever have.
-var regularExpression = regexp.MustCompile(`^[~^]|\\[dw.]|\[(\^|0-9|a-z|A-Z)|[/(]\.\+|\(\.\*\)|\$$`)
-
-// valueProblem returns why a value has no clear meaning, or "".
-func valueProblem(name, text string) string {
-	meant := policy.Corrected(name, text)
-	switch {
-	case name == "host" && strings.Contains(meant, "/"):
-		host, path, _ := strings.Cut(meant, "/")
-		return fmt.Sprintf("never matches, because a host has no path: write host: %q and route: %q", host, "/"+path)
-	case name == "method":
-		if known := correction(meant, methods); known != "" { // clients may send any other method
-			return "is not a standard method: write " + strconv.Quote(known)
-		}
-	case name != "route":
-	case regularExpression.MatchString(routeTemplate.ReplaceAllString(meant, "*")):
-		return "never matches, because routes are not regular expressions: start with a slash, and use * for any text"
-	case strings.Contains(meant, "://") && !strings.HasPrefix(meant, "/"):
-		return "never matches, because a route has no scheme or host: write " + strconv.Quote(policy.Path(meant))
-	case strings.HasPrefix(text, "/") && strings.ContainsAny(meant, "?#"):
-		return "never matches, because a route has no query: write " + strconv.Quote(policy.Path(meant))
+// checkWeights applies the grammar of conditions to the patterns of a policy's weights.
+func (r *reviewer) checkWeights(p *policy.Policy) {
+	if r.forEnvoy[p.Name] {
+		return
 	}
-	return ""
+	patterns := sortedKeys(p.Weights.Weights)
+	for _, text := range patterns {
+		if problem := valueProblem(p.Weights.By, text, patterns); problem != "" {
+			r.errorf(pathIn(p, "cost", "weights", text), "%s: %q %s", p.Weights.By, text, problem)
+		}
+	}
+}
+
+// tierListProblem returns what to write for several tiers in one value, or "".
+func (r *reviewer) tierListProblem(text string) string {
+	if !strings.ContainsAny(text, ",|") || r.hasTier(text) {
+		return ""
+	}
+	return listAdvice(strings.ReplaceAll(text, ", ", ","), ",|", func(string) string { return "" })
+}
+
+// hasTier reports whether the file ranks or defines a tier.
+func (r *reviewer) hasTier(name string) bool {
+	return slices.Contains(r.def.Tiers, name) || slices.ContainsFunc(r.def.Policies, func(p policy.Policy) bool {
+		_, defined := p.Tiers[name]
+		return defined
+	})
 }
 
 // uncorrected returns what to write for a value that a limit's condition would correct, or "".
@@ -87,6 +83,9 @@ func uncorrected(name, text string) string {
 		return why + "method: " + method + " and route: " + strconv.Quote(route)
 	}
 	if meant := policy.Corrected(name, text); meant != text {
+		if valueProblem(name, meant, nil) != "" {
+			return why + "* in place of each percent-encoded character"
+		}
 		return why + strconv.Quote(meant)
 	}
 	return ""
@@ -98,20 +97,6 @@ func keywordProblem(text string) string {
 		if isTypo(text, word) {
 			return "looks like a misspelling: write " + word + ", or put the value in quotes"
 		}
-	}
-	return ""
-}
-
-// valueWarning returns a warning about a value that matches more or less than it seems to, or "".
-func valueWarning(name, text string) string {
-	meant := policy.Corrected(name, text)
-	if _, port, err := net.SplitHostPort(meant); name == "host" && err == nil {
-		return "matches every port, not only " + port + ", because clients choose the port in the Host header: write " +
-			strconv.Quote(policy.Host(meant))
-	}
-	if before, isDotted := strings.CutSuffix(meant, "/.*"); name == "route" && isDotted {
-		return "is no regular expression, and matches only names that start with a dot: for all, write " +
-			strconv.Quote(before+"/*")
 	}
 	return ""
 }

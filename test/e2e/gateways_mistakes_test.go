@@ -40,7 +40,7 @@ var usualMistakes = []setup{
 		descriptors: "{actions: [{generic_key: {descriptor_value: slowpath}}]}", warning: `"generic_key" has another value`},
 	{name: "key in separate descriptors", policies: "p: {key: [tenant, user], " + twoADay + "}",
 		descriptors: actions("tenant") + actions("user"), warning: "separate descriptors", denied: true},
-	{name: "path with a query", policies: "p: {when: {path: '/users/*e'}, key: [], " + twoADay + "}",
+	{name: "path with a query", policies: "p: {when: {domain: edge, path: '/users/*e'}, key: [], " + twoADay + "}",
 		descriptors: actions("path"), warning: "has a query"},
 	// Envoy makes no call, so there is nothing to report.
 	{name: "route without rate_limits", policies: byAddress, descriptors: " ", underRoute: true},

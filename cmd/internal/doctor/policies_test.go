@@ -10,7 +10,7 @@ import (
 )
 
 func TestAmbiguitiesAreNotesAndLossesWarnings(t *testing.T) {
-	set, err := policy.Parse("f", []byte("{version: 1, policies: {api: {key: [user], limits: {requests: 0/s}}}}"))
+	set, err := policy.Parse("f", []byte("{version: 1, policies: {api: {when: {custmer: x}, key: [customer], limits: {requests: 20/day}}}}"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -18,7 +18,7 @@ func TestAmbiguitiesAreNotesAndLossesWarnings(t *testing.T) {
 	members[0].Status = new(node.Status)
 	notes, warnings := 0, 0
 	for _, f := range OfCluster(members, Policies{"f", set}, node.LatestClusterVersion).Findings {
-		if (strings.Contains(f.Fact, "denies every request") || strings.Contains(f.Fact, "an effect")) && f.Level == Note {
+		if (strings.Contains(f.Fact, "elsewhere in this file") || strings.Contains(f.Fact, "an effect")) && f.Level == Note {
 			notes++
 		}
 		if strings.Contains(f.Fact, "a loss") && f.Level == Warning {

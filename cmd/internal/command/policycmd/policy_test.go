@@ -36,7 +36,7 @@ policies:
 	doubtfulPolicies = `version: 1
 policies:
   api: {when: {user: present}, key: [user], limits: [{rate: 5/s}]}
-  all: {key: [ip], limits: [{rate: 0/s}]}
+  all: {when: {custmer: x}, key: [customer], limits: [{rate: 0/s}]}
 `
 )
 
@@ -57,7 +57,7 @@ bad.yaml:3:39: policy "api": limit 1: rate "10/minuts", byte 4: unknown unit "mi
 	drossel.Run(t, "", "policy", "validate", "no.yaml", "bad.yaml").Want(t, commandtest.Result{Code: cli.ExitNo, Stdout: bad, Stderr: "drossel: " + unread + "\n"})
 	drossel.Run(t, "", "policy", "validate", "doubtful.yaml").Want(t, commandtest.Result{
 		Code: cli.ExitYes, Stdout: "doubtful.yaml: 2 policies, 2 limits, 0 tiers, 0 overrides\n",
-		Stderr: `warning: doubtful.yaml:4:30: policy "all": a rate of 0 denies every request: if that is intended, also write burst: 0` + "\n",
+		Stderr: `warning: doubtful.yaml:4:16: attribute "custmer" differs from "customer" elsewhere in this file: did you mean "customer"?` + "\n",
 	})
 	drossel.Run(t, "", "policy", "validate").Want(t, commandtest.Result{Code: cli.ExitNo, Stdout: "", Stderr: "drossel: wrong number of arguments (0)\nUsage: drossel policy validate FILE... [flags]\n"})
 }
@@ -94,10 +94,10 @@ func TestPolicyWarnings(t *testing.T) {
 	const never = `version: 1
 policies:
   login: {when: {route: /v1/login}, key: [user], limits: [{rate: 5/min}]}
-  api: {when: {user: present}, key: [usr], limits: [{rate: 5/min}]}
+  api: {when: {team: present}, key: [taem], limits: [{rate: 5/min}]}
 `
 	commandtest.Chdir(t, map[string]string{"never.yaml": never})
-	const warnings = `warning: never.yaml:4:38: attribute "usr" differs from "user" elsewhere in this file: did you mean "user"?
+	const warnings = `warning: never.yaml:4:38: attribute "taem" differs from "team" elsewhere in this file: did you mean "team"?
 `
 	drossel.Run(t, "", "policy", "validate", "never.yaml").Want(t, commandtest.Result{Code: cli.ExitYes, Stdout: "never.yaml: 2 policies, 2 limits, 0 tiers, 0 overrides\n", Stderr: warnings})
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
