@@ -75,13 +75,13 @@ func TestCharges(t *testing.T) {
 	} {
 		got, res, err := chargedAfter(t, budgets, c.envoy)
 		slices.Sort(got)
-		if err != nil || !slices.Equal(got, c.want) || len(res.Notes)+len(res.Warnings) > 0 {
+		if err != nil || !slices.Equal(got, c.want) || len(res.Notes) > 0 {
 			t.Errorf("%s: %q, %v, %+v, want %q", name, got, err, res, c.want)
 		}
 	}
 	got, res, err := chargedAfter(t, budgets)
-	if err != nil || len(got) > 0 || len(res.Warnings) != 1 || !strings.Contains(res.Warnings[0].Text, "cost: {after: true}") {
-		t.Errorf("without Envoy's own configuration: %q, %v, %+v, want a warning", got, err, res)
+	if err != nil || len(got) > 0 || len(res.Notes) > 0 {
+		t.Errorf("without Envoy's own configuration: %q, %v, %+v, want no late charges and no notes", got, err, res)
 	}
 	_, res, err = chargedAfter(t, budgets, routes("{apply_on_stream_done: true, actions: [{extension: {name: x}}]}"))
 	if err != nil || !res.Lossy() {

@@ -24,9 +24,6 @@ type Result struct {
 	Policies []byte
 	// Notes describes what could not be converted.
 	Notes []Note
-	// Warnings marks limits that are equivalent only under assumptions about Envoy's own
-	// configuration, which was not among the files.
-	Warnings []Note
 }
 
 // ErrTooLong is wrapped by Import's error if the result exceeds the maximum size of a policy file.
@@ -91,9 +88,5 @@ func Import(files []File) (*Result, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the imported policies are invalid, which is a bug in the importer: %w", err)
 	}
-	res := &Result{Policies: text, Notes: append(r.notes, tooMany...)}
-	if !r.sawEnvoy {
-		res.Warnings = lateChargeWarnings(files, all)
-	}
-	return res, nil
+	return &Result{Policies: text, Notes: append(r.notes, tooMany...)}, nil
 }

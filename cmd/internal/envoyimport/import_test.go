@@ -141,23 +141,6 @@ func TestUnsupportedFieldNotes(t *testing.T) {
 	}
 }
 
-// TestLateChargeWarnings: each file with a limit that can deny has one warning, at the first of them.
-func TestLateChargeWarnings(t *testing.T) {
-	res, err := Import([]File{
-		{"a", []byte("domain: llm\ndescriptors:\n- {key: free, rate_limit: {unlimited: true}}\n- key: user\n  descriptors:\n" +
-			"  - {key: model, rate_limit: {unit: day, requests_per_unit: 1000}}\n- {key: ip, rate_limit: {unit: day}}\n")},
-		{"b", []byte("domain: staff\ndescriptors:\n- {key: a, rate_limit: {unlimited: true}}\n- {key: b, shadow_mode: true, rate_limit: {unit: day}}\n")},
-		{"c", []byte("domain: edge\ndescriptors: [{key: user, rate_limit: {unit: day}}]\n")},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	wantNotes(t, res.Warnings, []string{"a:6: rate_limit: the limits in this file are not enforced for costs", "c:2: rate_limit: "})
-	if res.Lossy() {
-		t.Error("a warning is taken for something that was lost")
-	}
-}
-
 // TestNames: policies have different names, of what a name may have, whatever the descriptors are called.
 func TestNames(t *testing.T) {
 	long := strings.Repeat("v", 200)

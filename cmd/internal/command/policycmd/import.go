@@ -35,9 +35,8 @@ Each rule becomes a policy, with its source line in a comment.
 
 Anything that cannot be converted is reported on stderr, with its file, line and an
 alternative. If that would change decisions, nothing is written unless you use --lossy.
-Warnings point out behaviour that depends on what Envoy sends. To convert costs that are
-charged after the response, as for language models, also pass Envoy's own configuration
-or a dump of it.
+To convert costs that are charged after the response, as for language models, also pass
+Envoy's own configuration or a dump of it.
 
 Exit codes: 0 policies were written, 1 a file is invalid or decisions would differ, 2 a
 file is unreadable.`,
@@ -89,11 +88,6 @@ func importEnvoy(cmd *cobra.Command, files []envoyimport.File, lossy bool) error
 			others, how = others+1, "decisions differ: "
 		}
 		if _, err := fmt.Fprintln(cmd.ErrOrStderr(), how+n.String()); err != nil {
-			return cli.Unknown(err)
-		}
-	}
-	for _, w := range res.Warnings {
-		if _, err := fmt.Fprintln(cmd.ErrOrStderr(), "warning: "+w.String()); err != nil {
 			return cli.Unknown(err)
 		}
 	}

@@ -21,8 +21,8 @@ func TestPolicyImportEnvoy(t *testing.T) {
 		!strings.Contains(written.Stdout, "\n  edge.user:\n") {
 		t.Errorf("%+v", written)
 	}
-	if warned := "\nwarning: edge.yaml:3: rate_limit: the limits in this file are not enforced for costs that Envoy charges after the response "; !strings.Contains(written.Stderr, warned) {
-		t.Errorf("%s\nwant%s", written.Stderr, warned)
+	if strings.Contains(written.Stderr, "warning") {
+		t.Errorf("a file that converts exactly has a warning: %s", written.Stderr)
 	}
 	valid := drossel.Run(t, written.Stdout, "policy", "validate", "-")
 	valid.Want(t, commandtest.Result{Code: cli.ExitYes, Stdout: "-: 1 policy, 1 limit, 0 tiers, 0 overrides\n",
