@@ -116,15 +116,6 @@ var ErrConfig = node.ErrConfig
 
 func (c *Config) isEmbedded() bool { return c.Using == nil && len(c.Remote.Endpoints) == 0 }
 
-// keepsCounts reports whether the counts may outlast this process.
-func (c *Config) keepsCounts() bool {
-	if _, isFake := c.Using.(*Fake); isFake {
-		return false
-	}
-	return !c.isEmbedded() || c.Cluster.Gossip != "" || c.Cluster.Connect != nil || c.Cluster.Groups != nil ||
-		c.hasDataDir()
-}
-
 // hasNoLimits reports whether only rates that are passed to a method can work.
 func (c *Config) hasNoLimits() bool {
 	return c.isEmbedded() && c.Rate+c.File == "" && c.Cluster.Policies == nil
@@ -158,6 +149,7 @@ func (c *Config) validate() error {
 			"set either DataDir, or Cluster.Store and Cluster.Groups",
 		},
 		{c.TrustedProxies < 0, "TrustedProxies must not be negative"},
+		{c.TrustedProxies > 0 && len(c.TrustedNetworks) > 0, "set either TrustedProxies or TrustedNetworks"},
 		{c.DrainTimeout < 0, "DrainTimeout must not be negative"},
 		{c.Burst != 0 && c.Rate == "", "Burst needs Rate"},
 		{c.Attributes != nil && c.Rate != "", "Rate does not read Attributes: write a policy, and set File"},

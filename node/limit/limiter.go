@@ -56,7 +56,7 @@ func New(cfg Config) (*Limiter, error) {
 	l.failClosed = cfg.FailClosed
 	l.mayFailOpen = cfg.FailClosed && cfg.Using != nil
 	l.announced = new(announcedNames)
-	l.routeNames = &routeNames{persistent: cfg.keepsCounts(), log: cfg.Logger}
+	l.routeNames = &routeNames{log: cfg.Logger}
 	if cfg.isEmbedded() && !reflect.ValueOf(cfg.Remote).IsZero() {
 		return nil, invalid(errors.New("there are no Remote.Endpoints, so each process would count alone: " +
 			"set them, or leave Remote unset"))

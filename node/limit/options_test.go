@@ -167,27 +167,15 @@ func TestManyRatesUseLittleMemory(t *testing.T) {
 	}
 }
 
-func TestUnnamedLimitWarns(t *testing.T) {
+func TestUnnamedLimitLogsNothing(t *testing.T) {
 	var log bytes.Buffer
 	logger := slog.New(slog.NewTextHandler(&log, nil))
 	alone := limiterWith(t, limit.Config{Logger: logger}, "")
 	shared := limiterWith(t, limit.Config{Logger: logger, Using: alone.Node()}, "")
-	alone.Limit("3/h")
-	shared.Limit("3/min")
-	shared.Limit("3/h", limit.Named("login"))
-	wantStatuses(t, shared.LimitFunc(rateIn)(emptyPage), "/3/min", "", 200)
+	shared.Limit("3/h")
+	wantStatuses(t, shared.LimitFunc(rateIn)(emptyPage), "/9/h", "", 200)
 	if log.Len() > 0 {
 		t.Errorf("want no warning, got:\n%s", &log)
-	}
-	_, _, line, _ := runtime.Caller(0)
-	for range 2 {
-		shared.Limit("3/61s")
-		wantStatuses(t, shared.LimitFunc(rateIn)(emptyPage), "/9/h", "", 200, 200)
-	}
-	for _, at := range []int{line + 2, line + 3} {
-		if strings.Count(log.String(), fmt.Sprintf("options_test.go:%d", at)) != 1 {
-			t.Errorf("want one warning about line %d in:\n%s", at, &log)
-		}
 	}
 }
 

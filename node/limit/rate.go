@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"net/http"
-	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -27,13 +26,6 @@ func parseRate(rate, quota string, burst int64) (*codeRate, error) {
 	}
 	shortest.Burst = cmp.Or(burst, shortest.Burst)
 	return &codeRate{shortest, longer}, shortest.Validate()
-}
-
-func (r *codeRate) longestPeriod() time.Duration {
-	if n := len(r.longer); n > 0 {
-		return r.longer[n-1].Per
-	}
-	return r.shortest.Per
 }
 
 // A rateFunc returns the rate of a request.

@@ -22,8 +22,7 @@ import (
 // custom denial, a cost and more.
 //
 // Each call of Limit has its own counts, which all instances of the program share. Unless it is Named, a
-// change of the code can reset them or give them to another limit. If that matters, because the period is
-// above a minute and the counts outlast the process, Limit logs a warning.
+// change of the code can reset them or give them to another limit.
 //
 // Limit panics if the rate is invalid, as a router does for an invalid pattern.
 func (l *Limiter) Limit(rate string, options ...Option) func(http.Handler) http.Handler {
@@ -41,9 +40,7 @@ func (l *Limiter) Limit(rate string, options ...Option) func(http.Handler) http.
 	}
 	opt := o.middleware(&l.routeDefaults)
 	if o.name == "" {
-		var site *callSite
-		opt.Policy, site = l.routeNames.next(rate)
-		site.warnIfLong(&opt, parsed.longestPeriod())
+		opt.Policy = l.routeNames.next(rate)
 	}
 	rateOf := func(*http.Request) (*codeRate, error) {
 		l.routeNames.noteRequest()
@@ -64,9 +61,8 @@ func (l *Limiter) LimitFunc(rate func(*http.Request) (string, error), options ..
 	o := optionsOf(options)
 	o.requireName()
 	opt := o.middleware(&l.routeDefaults)
-	var site *callSite
 	if o.name == "" {
-		opt.Policy, site = l.routeNames.next("dynamic")
+		opt.Policy = l.routeNames.next("dynamic")
 	}
 	rateOf := func(r *http.Request) (*codeRate, error) {
 		l.routeNames.noteRequest()
@@ -74,11 +70,7 @@ func (l *Limiter) LimitFunc(rate func(*http.Request) (string, error), options ..
 		if err != nil {
 			return nil, err
 		}
-		parsed, err := o.parse(text, r)
-		if err == nil {
-			site.warnIfLong(&opt, parsed.longestPeriod())
-		}
-		return parsed, err
+		return o.parse(text, r)
 	}
 	return l.route(rateOf, !fixed, opt, o.failsClosed() || l.ratesFailClosed())
 }
