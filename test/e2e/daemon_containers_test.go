@@ -57,34 +57,40 @@ func TestSecretsInEnvironment(t *testing.T) {
 	t.Parallel()
 	const secret = "a-secret-of-more-than-thirty-two-bytes"
 	limits := file(t, "limits.yaml", yearlyBilled)
-	serve := func(value, dir, want string, ignored bool, flags ...string) {
+	serve := func(value, dir, want string, flags ...string) {
 		t.Helper()
 		c := command{env: []string{"DROSSEL_SECRET=" + value}}
 		d := c.start(t, append(flags, "--data-dir", dir, "--policy", limits)...)
 		run(t, "check", "api", "ann", "--addr", d.http).wants(t, 0, want)
 		d.terminate(t)
-		log := d.stderr.String()
-		if strings.Contains(log, secret) || strings.Contains(log, "DROSSEL_SECRET is ignored") != ignored {
-			t.Errorf("want no secret in the log, and a warning only if the variable is ignored:\n%s", log)
+		if log := d.stderr.String(); strings.Contains(log, secret) {
+			t.Errorf("the secret is in the log:\n%s", log)
 		}
 	}
+	refuse := func(dir string) {
+		t.Helper()
+		c := command{env: []string{"DROSSEL_SECRET=" + secret}}
+		r := c.run(t, "serve", "--gossip", "127.0.0.1:0", "--grpc", "127.0.0.1:0", "--http", "127.0.0.1:0",
+			"--cluster-name", t.Name(), "--data-dir", dir, "--policy", limits)
+		r.wants(t, 1, "records no secret", "drossel secret adopt")
+	}
 	dir := t.TempDir()
-	serve(secret, dir, "9 of", false)
-	serve(secret+"\n", dir, "8 of", false)
-	serve("other-"+secret, dir, "7 of", false, "--secret-file", file(t, "secret", secret))
+	serve(secret, dir, "9 of")
+	serve(secret+"\n", dir, "8 of")
+	serve("other-"+secret, dir, "7 of", "--secret-file", file(t, "secret", secret))
 
 	dir = t.TempDir()
-	serve("", dir, "9 of", false)
-	serve(secret, dir, "8 of", true)
+	serve("", dir, "9 of")
+	refuse(dir)
 	if err := os.Remove(filepath.Join(dir, "origin.json")); err != nil { // as with release 0.5
 		t.Fatal(err)
 	}
-	serve(secret, dir, "7 of", true)
+	refuse(dir)
 	adopted := filepath.Join(t.TempDir(), "secret")
 	run(t, "secret", "adopt", adopted, "--cluster-name", t.Name()).wants(t, 0)
 	text, err := os.ReadFile(adopted)
 	if err != nil {
 		t.Fatal(err)
 	}
-	serve(string(text), dir, "6 of", false)
+	serve(string(text), dir, "8 of")
 }

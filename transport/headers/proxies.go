@@ -153,8 +153,12 @@ func PrivateNetworks() []netip.Prefix {
 // noProxy is the network "none". No peer has its address.
 var noProxy = netip.MustParsePrefix("255.255.255.255/32")
 
-// Validate returns an error if a network is so large that clients could choose their address.
+// Validate returns an error if a network is so large that clients could choose their address, or if
+// Number has no effect.
 func (p Proxies) Validate() error {
+	if len(p.Networks) > 0 && p.Number > 0 {
+		return errors.New("TrustedProxies has no effect beside TrustedNetworks: remove one of the two")
+	}
 	if i := slices.IndexFunc(p.Networks, isTooWide); i >= 0 {
 		_, err := ParseNetworks([]string{p.Networks[i].String()})
 		return err

@@ -10,8 +10,7 @@ import (
 )
 
 // A ProxyWarning logs once if too few proxies are trusted, so that one of them counts as the client.
-// Its first Check also reports a Number that Networks replaces. It is safe for concurrent use, and must
-// not be copied.
+// It is safe for concurrent use, and must not be copied.
 type ProxyWarning struct {
 	// Proxies is the configuration with which the client's address was found.
 	Proxies Proxies
@@ -38,7 +37,6 @@ func (w *ProxyWarning) Check(client netip.Addr, header func(name string) []strin
 				return !isInternal(n.Addr().Unmap())
 			})
 		w.logged.Store(!p.isSet() || slices.Contains(p.Networks, noProxy))
-		w.checkIgnoredNumber()
 	})
 	internal := isInternal(client)
 	if !internal && (!w.trustsPublic || len(header(p.HeaderName())) > 0) || w.logged.Load() {
@@ -65,19 +63,5 @@ func (w *ProxyWarning) Check(client netip.Addr, header func(name string) []strin
 				"so that all clients behind it share one limit: "+w.Advice, "proxy", proxy, "ignored_header", name)
 		}
 		return
-	}
-}
-
-// warnedOfNumber is the set of loggers that checkIgnoredNumber has used. All routes of a service have
-// the same settings, so one warning is enough.
-var warnedOfNumber sync.Map
-
-func (w *ProxyWarning) checkIgnoredNumber() {
-	if len(w.Proxies.Networks) == 0 || w.Proxies.Number <= 0 {
-		return
-	}
-	logger := cmp.Or(w.Logger, slog.Default())
-	if _, warned := warnedOfNumber.LoadOrStore(logger, true); !warned {
-		logger.Warn("the number of trusted proxies is ignored, because trusted networks replace it: keep only one")
 	}
 }

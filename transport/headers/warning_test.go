@@ -2,9 +2,7 @@ package headers
 
 import (
 	"errors"
-	"log/slog"
 	"net/netip"
-	"strings"
 	"testing"
 )
 
@@ -19,23 +17,13 @@ func TestNetworksThatContainClients(t *testing.T) {
 	}
 }
 
-func TestIgnoredNumberIsLoggedOnce(t *testing.T) {
-	for _, c := range []struct {
-		proxies Proxies
-		want    int
-	}{
-		{Proxies{Networks: PrivateNetworks(), Number: 2}, 1},
-		{Proxies{Networks: PrivateNetworks()}, 0},
-		{Proxies{Number: 2}, 0},
-	} {
-		var log strings.Builder
-		logger := slog.New(slog.NewTextHandler(&log, nil))
-		for range 2 { // as for two routes
-			w := &ProxyWarning{Proxies: c.proxies, Logger: logger}
-			w.Check(netip.MustParseAddr("192.0.2.1"), func(string) []string { return nil })
-		}
-		if got := strings.Count(log.String(), "number of trusted proxies is ignored"); got != c.want {
-			t.Errorf("%+v: %d warnings, want %d", c.proxies, got, c.want)
+func TestNumberBesideNetworksIsRefused(t *testing.T) {
+	if (Proxies{Networks: PrivateNetworks(), Number: 2}).Validate() == nil {
+		t.Error("a number is valid beside networks")
+	}
+	for _, p := range []Proxies{{Networks: PrivateNetworks()}, {Number: 2}} {
+		if err := p.Validate(); err != nil {
+			t.Errorf("%+v: %v", p, err)
 		}
 	}
 }

@@ -41,8 +41,8 @@ type Options struct {
 	// address to the metadata x-forwarded-for, as Envoy and nginx do. See headers.Proxies for how
 	// the caller is found. By default the metadata is ignored.
 	TrustedNetworks []netip.Prefix
-	// TrustedProxies is the number of such proxies that each call passes. It is used if
-	// TrustedNetworks is empty. Too high a number lets callers forge their address.
+	// TrustedProxies is the number of such proxies that each call passes. Set it in place of
+	// TrustedNetworks. Too high a number lets callers forge their address.
 	TrustedProxies int
 	// ClientIPHeader is the metadata in which the trusted proxies report the caller's address, such as
 	// "forwarded" or "x-real-ip". No other is read. Without TrustedNetworks or TrustedProxies, it is

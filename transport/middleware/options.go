@@ -45,7 +45,7 @@ type Options struct {
 	// proxy for the client, so that everyone behind it shares one limit. Default: 0, which ignores
 	// X-Forwarded-For.
 	TrustedProxies int
-	// TrustedNetworks contain the addresses of your own proxies, and replace TrustedProxies. The
+	// TrustedNetworks contain the addresses of your own proxies, in place of TrustedProxies. The
 	// number of proxies may then vary, and clients that connect directly cannot forge their
 	// address. See headers.Proxies for how the client is found, and headers.PrivateNetworks for a
 	// common choice.

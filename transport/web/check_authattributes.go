@@ -39,9 +39,6 @@ func newAttributeReader(cfg *AuthConfig, log *slog.Logger) *attributeReader {
 		}
 	}
 	proxies := headers.Proxies{Number: cfg.TrustedProxies, Networks: cfg.TrustedNetworks, Header: from["ip"]}
-	if len(proxies.Networks) > 0 && proxies.Number == 1 { // the daemon's default, which is not a mistake
-		proxies.Number = 0
-	}
 	mayHaveProxies := cfg.MayHaveProxies && len(proxies.Networks) == 0 && proxies.Header == Forwarded()["ip"]
 	return &attributeReader{headerNames: from, secrets: strings.Join(secrets, ","), mayHaveProxies: mayHaveProxies, warning: headers.ProxyWarning{
 		Proxies: proxies,

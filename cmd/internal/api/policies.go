@@ -107,6 +107,12 @@ func (a *Admin) apply(r *http.Request, in *ApplyRequest) (out node.Applied, err 
 			return out, err
 		}
 	}
+	if a.LacksWebhook {
+		set, _ := policy.Parse(name, []byte(*in.Text)) // the node reports its errors
+		if err := NeedsWebhook(a.Node.Policies(), set); err != nil {
+			return out, err
+		}
+	}
 	if in.Force {
 		return a.Node.ApplyForced(ctx, name, *in.Text)
 	}

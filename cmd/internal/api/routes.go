@@ -35,6 +35,8 @@ type Admin struct {
 	// Diskless is set for a node that must accept nothing that a restart would lose. It returns why the node
 	// cannot apply the policies. Such a node stores no API keys and customers either, but still removes them.
 	Diskless func(*policy.Set) error
+	// LacksWebhook is set for a node that must refuse an edit which adds notifications.
+	LacksWebhook bool
 	// SuspensionGap, if set, returns why suspending a customer does not stop all their requests, or "".
 	SuspensionGap func() string
 }

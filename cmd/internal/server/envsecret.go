@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"fmt"
-	"log/slog"
 	"os"
 
 	"github.com/drossel-dev/drossel/cmd/internal/cli"
@@ -12,9 +11,9 @@ import (
 	"github.com/drossel-dev/drossel/node/store"
 )
 
-// secretFromEnvironment returns the cluster secret in the environment, or nil. Earlier releases ignored the
-// variable, so it may be set for another program: it must not change the keys of an existing directory.
-func secretFromEnvironment(dataDir, label string, log *slog.Logger) ([]byte, error) {
+// secretFromEnvironment returns the cluster secret in the environment, or nil. The variable may
+// be set for another program, so it must not change the keys of an existing directory.
+func secretFromEnvironment(dataDir, label string) ([]byte, error) {
 	text := secret.Trim([]byte(os.Getenv(settings.SecretVariable)))
 	if len(text) == 0 {
 		return nil, nil
@@ -32,11 +31,9 @@ func secretFromEnvironment(dataDir, label string, log *slog.Logger) ([]byte, err
 	isAdopted := err == nil && set.Hash() == none
 	switch {
 	case isFirst && !isAdopted:
-		log.Warn(settings.SecretVariable+" is ignored, because the data directory records no secret, and a new one "+
-			"would hide its data; if it had none, run drossel secret adopt FILE with the same --cluster-name, and "+
-			"set --secret-file or the variable to the result; if it had this one, start once with --secret-file",
-			"dir", dataDir)
-		return nil, nil
+		return nil, fmt.Errorf("%s is set, but %s records no secret, and a new one would hide its data: unset the "+
+			"variable to run without a secret, or set it to the result of drossel secret adopt FILE with the same "+
+			"--cluster-name; if the data has this secret, start once with --secret-file", settings.SecretVariable, dataDir)
 	case len(text) < secret.MinBytes:
 		return nil, fmt.Errorf("%s has %d bytes, want at least %d: create one with openssl rand -hex 32",
 			settings.SecretVariable, len(text), secret.MinBytes)

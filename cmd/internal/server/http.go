@@ -45,6 +45,7 @@ func (o *Options) newHTTPServer(
 func (o *Options) webConfig(ls *listeners, n *node.Node, strictClient *strict.Client) (lim web.Limiter, cfg web.Config) {
 	admin := &api.Admin{Node: n, Logger: o.node.Logger, HasOwnToken: len(o.access.adminToken) > 0}
 	admin.Proxies, _ = headers.ParseNetworks(o.auth.networks) // validate has checked them
+	admin.LacksWebhook = !o.policies.hasWebhook
 	if o.policies.refusesDurable {
 		admin.Diskless = o.policies.refusal
 	}
@@ -108,6 +109,10 @@ func (f *forwardAuthFlags) validate() (err error) {
 	}
 	if f.proxies < 0 {
 		err = errors.Join(err, fmt.Errorf("--trusted-proxies is %d, want 0 or more", f.proxies))
+	}
+	if f.proxies > 1 && len(f.networks) > 0 { // 1 is the default, which counts only the gateway
+		err = errors.Join(err, errors.New("--trusted-proxies has no effect beside --trusted-networks: remove it, "+
+			"and list the networks of all your proxies"))
 	}
 	if _, parseErr := headers.ParseNetworks(f.networks); parseErr != nil {
 		err = errors.Join(err, fmt.Errorf("--trusted-networks: %w", parseErr))

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -165,6 +164,7 @@ func (o *Options) prepare() (err error) {
 	o.node.Logger, err = o.logger()
 	o.node.RequireCluster = true // callers have their own fallbacks, and should prefer nodes that have joined
 	o.chooseDataDir()
+	o.policies.hasWebhook = o.webhook.url != ""
 	o.policies.hasUsageDir = o.metering.meter.Dir != ""
 	policyErr := o.policies.prepare(&o.node)
 	var secretErr error
@@ -172,7 +172,7 @@ func (o *Options) prepare() (err error) {
 		o.node.Secret, secretErr = readSecret(o.secretFile)
 		o.node.SecretFile = o.secretFile
 	} else {
-		o.node.Secret, secretErr = secretFromEnvironment(o.dataDir, o.node.Label, cmp.Or(o.node.Logger, slog.Default()))
+		o.node.Secret, secretErr = secretFromEnvironment(o.dataDir, o.node.Label)
 	}
 	if secretErr == nil {
 		secretErr = errors.Join(o.peerTLS.apply(&o.node), o.node.Validate())

@@ -44,6 +44,7 @@ type policyFlags struct {
 
 	refusesDurable bool // the node has no data directory, and the operator has not accepted that
 	hasUsageDir    bool
+	hasWebhook     bool
 }
 
 // refusal returns an error if the node could not keep the state of set.
@@ -174,6 +175,7 @@ func (f *policyFlags) watch(ctx context.Context, reload <-chan os.Signal, n *nod
 	w := &policyWatcher{node: n, kind: f.kind, refusal: f.refusal, log: log, first: make(chan struct{}), isStarting: true}
 	w.delays = backoff.ExponentialBackOff{InitialInterval: minRetryDelay, Multiplier: 2, MaxInterval: maxRetryDelay}
 	w.retry = time.NewTimer(maxRetryDelay)
+	w.hasWebhook = f.hasWebhook
 	f.watcher = w
 	var wg sync.WaitGroup
 	wg.Go(func() { w.retryLoop(ctx) })
@@ -206,7 +208,10 @@ type policyWatcher struct {
 	once    sync.Once
 	first   chan struct{} // closed once the node has policies, from the source or the last good ones
 
+	hasWebhook bool
+
 	mu         sync.Mutex
+	accepted   *policy.Set // the last text that the node has taken from the source, or nil
 	latest     *source.Found
 	invalid    error // why that text was rejected, or nil
 	isStarting bool  // the guard of edits cannot decide yet, so its refusals are not logged
@@ -323,6 +328,9 @@ func (w *policyWatcher) deliver() {
 	if err == nil {
 		err = w.refusal(set)
 	}
+	if err == nil && !w.hasWebhook && w.accepted != nil { // the first text may be older than this node
+		err = api.NeedsWebhook(w.accepted, set)
+	}
 	if err == nil {
 		err = w.node.SetPolicies(set, node.Source{Kind: w.kind, Name: f.Name, Revision: f.Revision})
 	}
@@ -332,6 +340,7 @@ func (w *policyWatcher) deliver() {
 	}
 	switch {
 	case err == nil:
+		w.accepted = set
 		w.log.InfoContext(logflood.Always(),
 			"policies found", "source", f.Name, "revision", f.Revision, "policies", set.Len())
 		for _, warning := range review.File(f.Name, set).Warnings {
