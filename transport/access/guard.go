@@ -159,8 +159,8 @@ var (
 	errNotSynced = fmt.Errorf("%w: this node has not synchronized with its cluster yet, and does not know the "+
 		"access tokens: retry, or use another node", policy.ErrUnavailable)
 	errNotLocal = fmt.Errorf("%w: the cluster has no access token, so other machines and proxies get only checks, "+
-		"health and metrics: on a node's machine, run drossel token new NAME --role admin, "+
-		"or start the nodes with --admin-token-file", door.ErrForbidden)
+		"health and metrics: run drossel token generate, and start the nodes with the result in "+
+		"DROSSEL_ADMIN_TOKEN or --admin-token-file", door.ErrForbidden)
 )
 
 // authorize decides whether a caller may make a call that requires the role needed, or one of listed.
