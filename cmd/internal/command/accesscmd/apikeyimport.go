@@ -154,6 +154,7 @@ func (im *apiKeyImport) readAttributes(
 	}
 	item.ExpiresAt, errs[4] = bulk.ExpiryValue(values, im.expiresAt)
 	k.Name, errs[5] = l.NameValue(values, "name")
+	k.Name = strings.Map(plainSpace, k.Name) // it is only shown, whereas requests must match the others
 	errs[6] = im.readCustomer(l, values, k)
 	item.Name = k.Name
 	item.User = k.User
@@ -163,6 +164,14 @@ func (im *apiKeyImport) readAttributes(
 		item.Addresses = append(item.Addresses, a.String())
 	}
 	return cmp.Or(cmp.Or(errs[:]...), k.Validate())
+}
+
+// plainSpace replaces a non-breaking or other special space by an ordinary one.
+func plainSpace(r rune) rune {
+	if unicode.Is(unicode.Zs, r) {
+		return ' '
+	}
+	return r
 }
 
 // readCustomer sets the attribute of k that identifies customers, if the line names one and that

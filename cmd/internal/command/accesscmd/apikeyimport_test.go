@@ -116,6 +116,13 @@ func TestAPIKeyImportReadsNameCustomerAndPlan(t *testing.T) {
 	}
 }
 
+func TestAPIKeyImportReadsNonBreakingSpaceInName(t *testing.T) {
+	run, hash := drossel.LiveNode(t, apiKeyPolicies), policy.HashKey("key").String()
+	commandtest.WriteFile(t, "keys.csv", "hash,name,user\n"+hash+",CI\u00a0key\u202f2,ann\n")
+	run("api-key import keys.csv", 0, "1 key is set")
+	run("api-key get --json "+hash, 0, `"name":"CI key 2"`)
+}
+
 func TestAPIKeyImportDryRunKnowsListedKeys(t *testing.T) {
 	hash := policy.HashKey("key").String()
 	run := drossel.LiveNode(t, strings.Replace(apiKeyPolicies, "{}", "{keys: [{hash: "+hash+", user: ann}]}", 1))

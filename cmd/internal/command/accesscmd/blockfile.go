@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/netip"
+	"regexp"
 	"strings"
 	"unicode"
 
@@ -16,11 +17,19 @@ import (
 // without reading its rest.
 const maxListedNetworks = 1_000_000
 
+// header matches the first line of a CSV file whose first column has addresses or networks.
+var header = regexp.MustCompile(`(?i)^"?(?:[a-z]+[ _-]?)?(?:ip(?:v[46])?s?|addr(?:ess(?:es)?)?|cidrs?|net(?:work)?s?|prefix(?:es)?)` +
+	`(?:[ _-]?[a-z]+)?"?\s*(?:[,;\t][^\n]*)?$`)
+
+// startsRange matches the names of a column that has only the first address of each range.
+var startsRange = regexp.MustCompile(`(?i)^[^,;\t]*(?:start|first|from|begin)`)
+
 // readNetworks reads a block list. Any line that it does not understand is an error, because the file may
 // be an error page or a download that has broken off.
 func readNetworks(source io.Reader) (networks []netip.Prefix, err error) {
 	r := lines.NewReader(source)
 	defer r.Close()
+	mayBeHeader := true
 	for {
 		line, long, err := r.Next()
 		switch {
@@ -31,8 +40,12 @@ func readNetworks(source io.Reader) (networks []netip.Prefix, err error) {
 		case err != nil:
 			return nil, err
 		}
-		network, ok := parseListLine(strings.TrimSpace(string(line)))
+		text := strings.TrimSpace(string(line))
+		network, ok := parseListLine(text)
+		isHeader := !ok && !long && mayBeHeader && header.MatchString(text) && !startsRange.MatchString(text)
+		mayBeHeader = mayBeHeader && ok && !network.IsValid()
 		switch {
+		case isHeader:
 		case !ok || long:
 			return nil, fmt.Errorf("line %d is %.60q, want an address or a network, such as 203.0.113.0/24", r.Number(), line)
 		case !network.IsValid(): // a comment or a blank line
@@ -53,10 +66,16 @@ func parseListLine(line string) (network netip.Prefix, ok bool) {
 		}
 		return parseNetwork(entry.CIDR)
 	}
-	if comment := strings.IndexAny(line, "#;"); comment >= 0 {
-		line = line[:comment]
+	line, _, _ = strings.Cut(line, "#")
+	split := func(text string) []string {
+		return strings.FieldsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || r == ',' || r == '"' })
 	}
-	fields := strings.FieldsFunc(line, func(r rune) bool { return unicode.IsSpace(r) || r == ',' || r == '"' })
+	// A semicolon starts a comment, or separates cells. The next cell is judged like one after a comma.
+	line, rest, _ := strings.Cut(line, ";")
+	fields := split(line)
+	if cell, _, _ := strings.Cut(rest, ";"); len(fields) > 0 && len(split(cell)) == 1 {
+		fields = append(fields, split(cell)...)
+	}
 	if len(fields) == 0 {
 		return network, true
 	}

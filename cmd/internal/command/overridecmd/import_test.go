@@ -54,6 +54,17 @@ func TestLimitsImportReads(t *testing.T) {
 	}
 }
 
+func TestWholeCount(t *testing.T) {
+	for cell, want := range map[string]string{
+		"2000.0": "2000", "2000.00/month": "2000/month", "5.0 per minute": "5 per minute",
+		"2.000": "2.000", "2.05/day": "2.05/day", "2.0k": "2.0k",
+	} {
+		if got := wholeCount(cell); got != want {
+			t.Errorf("%s: got %s, want %s", cell, got, want)
+		}
+	}
+}
+
 // TestLimitsImportFiles: as people and spreadsheets write them, all say the same.
 func TestLimitsImportFiles(t *testing.T) {
 	want := map[string]string{
