@@ -160,10 +160,10 @@ func (s *record) parseTail(rest string) error {
 	if strings.TrimSpace(rest) == "" { // the common format ends here
 		return nil
 	}
-	if s.Referer, rest, ok = cutQuoted(rest); !ok {
+	if s.Referer, rest, ok = cutOptional(rest); !ok {
 		return errReferer
 	}
-	if s.Agent, rest, ok = cutQuoted(rest); !ok {
+	if s.Agent, rest, ok = cutOptional(rest); !ok {
 		return errAgent
 	}
 	if list, _, ok := cutQuoted(rest); ok && isAddressList(list) { // as in nginx's default configuration
@@ -229,6 +229,14 @@ func parseNumber(s string, digits int) (int, bool) {
 		return 0, false
 	}
 	return int(n), true
+}
+
+// cutOptional is cutQuoted, but also accepts the bare "-" that Traefik writes for a missing header.
+func cutOptional(s string) (value, rest string, ok bool) {
+	if field, rest, _ := strings.Cut(s, " "); field == "-" {
+		return "", rest, true
+	}
+	return cutQuoted(s)
 }
 
 // cutQuoted returns the unescaped value of the quoted field at the start of s, and the text after

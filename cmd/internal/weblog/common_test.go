@@ -175,6 +175,15 @@ func TestParseLineErrors(t *testing.T) {
 	}
 }
 
+func TestBareDashIsNoHeader(t *testing.T) {
+	const head = `192.0.2.1 - - [01/Mar/2026:09:00:03 +0000] "GET / HTTP/1.1" 200 7 `
+	for tail, agent := range map[string]string{`- "curl/8" 1 "web@docker" - 0ms`: "curl/8", `- - 1 - - 0ms`: "", `"-" -`: ""} {
+		if got, err := parseLine(head + tail); err != nil || got.Referer != "" || got.Agent != agent {
+			t.Errorf("%s: got %+v and %v, want no referer, and the agent %q", tail, got, err, agent)
+		}
+	}
+}
+
 // FuzzParseLine: no line panics, and an entry that was read is the same when it is written as a log and read again.
 func FuzzParseLine(f *testing.F) {
 	for _, line := range []string{
