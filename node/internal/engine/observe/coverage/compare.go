@@ -20,8 +20,7 @@ type Cause string
 
 // The causes.
 const (
-	withQuery     Cause = "query"  // the path would match without its query
-	withPrefix    Cause = "prefix" // the route would match with the upstream's name in front
+	withQuery     Cause = "query" // the path would match without its query
 	otherHost     Cause = "host"
 	otherValue    Cause = "value" // of an attribute that varies between requests
 	lacking       Cause = "absent"
@@ -34,7 +33,7 @@ const (
 // distances rank the policies for a request. A policy that expects the request's shape is nearer than
 // one that does not, so that traffic for which no limit is meant is not blamed on an unrelated policy.
 var distances = map[Cause]int{
-	withQuery: 2, withPrefix: 2, otherHost: 6, otherValue: 8, lacking: 10,
+	withQuery: 2, otherHost: 6, otherValue: 8, lacking: 10,
 	otherOrder: 30, otherConstant: 32, otherKeys: 34, unknownDomain: 36,
 }
 
@@ -78,8 +77,6 @@ func (w *Watcher) causeOf(p *policy.Policy, name string, req *policy.Request) Ca
 		return ""
 	case name == "host":
 		return otherHost
-	case name == "route" && hasUpstreamPrefix(p, req):
-		return withPrefix
 	}
 	if path, _, found := strings.Cut(value, "?"); found && value[0] == '/' && w.accepts(p, name, path) {
 		return withQuery
@@ -104,15 +101,6 @@ func (w *Watcher) accepts(p *policy.Policy, name, value string) bool {
 	defer clear(w.probe)
 	w.probe[name] = value
 	return p.CouldMatch(&policy.Request{Attributes: w.probe})
-}
-
-// hasUpstreamPrefix reports whether the policy has the route of a model call as its client writes it.
-func hasUpstreamPrefix(p *policy.Policy, req *policy.Request) bool {
-	name := req.Attributes[upstream]
-	return name != "" && slices.ContainsFunc(p.When["route"].OneOf, func(route string) bool {
-		rest, found := strings.CutPrefix(strings.TrimPrefix(route, "/"), name)
-		return found && policy.Matches(rest, req.Attributes["route"])
-	})
 }
 
 func isDescriptor(req *policy.Request) bool {

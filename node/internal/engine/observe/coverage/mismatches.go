@@ -53,7 +53,7 @@ func (f *findings) describeMismatch(m Mismatch) (overview.Gap, bool) {
 	}
 	isIdle := !f.met[Need{Kind: Match, Policy: d.Policy}]
 	switch d.Cause {
-	case withQuery, withPrefix, unknownDomain, otherOrder:
+	case withQuery, unknownDomain, otherOrder:
 		g.MayBeIntended = false
 	case otherConstant, otherKeys:
 		g.MayBeIntended = !isIdle
@@ -81,9 +81,6 @@ func explain(d Difference) (reason, remedy string) {
 	case withQuery:
 		return fmt.Sprintf("Their %q has a query, and would match without it.", d.Attribute),
 			"Use the attribute route in the policy's when and key. It has no query."
-	case withPrefix:
-		return "At the LLM proxy, a route does not begin with the upstream's name.",
-			"Remove that prefix from the policy's route, and select the upstream with when: {upstream: NAME}."
 	case unknownDomain:
 		return "No policy has their domain.", "Use the same domain in Envoy's rate limit filter and in the policies."
 	case otherOrder:

@@ -139,7 +139,7 @@ func (w *Watcher) isInUse(p *policy.Policy) bool {
 
 // isNearMiss reports whether a single difference is a mistake although other policies apply. The doctor
 // names the policies that are idle for any other reason.
-func (d Difference) isNearMiss() bool { return d.Cause == withQuery || d.Cause == withPrefix }
+func (d Difference) isNearMiss() bool { return d.Cause == withQuery }
 
 func (w *Watcher) expireShapes() {
 	maps.DeleteFunc(w.shapes, func(_ shapeID, s *shape) bool { return s.seenAt+missesCountFor <= w.now })

@@ -56,7 +56,6 @@ func TestFindings(t *testing.T) {
 		{"no known host, but limited", "ip: present; host: a", "ip=1 host=private", ""}, // the doctor notes that p1 is idle
 		{"idle route, but limited", "ip: present; route: /login", "ip=1 route=/private", ""},
 		{"query beside other limits", "ip: present; path: /a", "ip=1 path=/a; ip=1 path=/a?private", "warning p1 path"},
-		{"prefix beside other limits", "ip: present; route: '/ai/*'", "ip=1 upstream=ai route=/v1", "warning p1 route"},
 		{"a second Envoy", "domain: a", "domain=a descriptor=k; domain=b descriptor=k", "warning p0 domain"},
 		{"idle domain", "domain: a; domain: b", "domain=a descriptor=k", ""},
 		{"a customer's domain", "domain: a", "domain=private", "note p0 domain"},
