@@ -31,8 +31,6 @@ func TestForgetCounts(t *testing.T) {
 			}
 			return policy.Request{Policy: name, Attributes: map[string]string{"user": user, "tenant": "acme"}}
 		}
-		inline := request("api", "ann")
-		inline.Limit = own
 		take := func() {
 			for i, user := range []string{"ann", "bob"} {
 				for _, name := range []string{"api", "apps", "either", "free"} {
@@ -41,9 +39,6 @@ func TestForgetCounts(t *testing.T) {
 					check(t, nodes[i], r)
 				}
 			}
-			r := inline
-			r.Cost = 4
-			check(t, nodes[2], r)
 		}
 		left := func(r policy.Request, want int64) {
 			t.Helper()
@@ -85,7 +80,6 @@ func TestForgetCounts(t *testing.T) {
 			left(request(name, "ann"), want)
 			left(request(name, "bob"), 6)
 		}
-		left(inline, 10)
 		left(policy.Request{Policy: "tenants", Key: "acme"}, 92)
 		r := request("api", "ann")
 		r.Cost = 4

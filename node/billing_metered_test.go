@@ -82,7 +82,7 @@ policies:
 		a.CheckTogether(ctx, []policy.Request{pair, ann(999)})
 		check(t, a, policy.Request{Policy: "api", Key: "ann", CheckOnly: true})
 		check(t, a, policy.Request{Policy: "api", Key: "ann", Attributes: attributes{"route": "/healthz"}})
-		check(t, a, policy.Request{Policy: "api", Key: "ann", Limit: &bucket.Limit{Burst: 5}})
+		check(t, a, policy.Request{Policy: "in code", Key: "ann", Limit: &bucket.Limit{Burst: 5}})
 		if _, err := a.Check(ctx, policy.Request{Policy: "api", Key: "staff", Attributes: attributes{"tier": "staff"}, Cost: 1 << 62}); !errors.Is(err, policy.ErrInvalid) {
 			t.Errorf("a cost out of range, of a key that nothing limits: %v", err)
 		}

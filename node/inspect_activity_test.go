@@ -44,7 +44,7 @@ policies:
 		for _, n := range nodes {
 			for _, user := range []string{"ann", "bob", "eve"} {
 				check(t, n, requestAt("/", "user", user, "tier", "pro"))
-				check(t, n, policy.Request{Policy: "user", Key: user, Limit: &bucket.Limit{Count: 1, Burst: 1, Per: time.Hour}})
+				check(t, n, policy.Request{Policy: "web", Key: user, Limit: &bucket.Limit{Count: 1, Burst: 1, Per: time.Hour}})
 			}
 			check(t, n, policy.Request{Policy: "look", Key: "192.0.2.1", CheckOnly: true})
 			nodes[1].Allow(ctx, "uesr", "ann")
@@ -56,7 +56,7 @@ policies:
 			{Policy: "idle"},
 			{Policy: "look", Matched: 3, CheckOnly: 3, Keys: 1},
 			{Policy: "user", Matched: 9, Denied: 3, Keys: 3},
-			{Policy: "user", Inline: true, Matched: 9, Denied: 6, Keys: 3},
+			{Policy: "web", Inline: true, Matched: 9, Denied: 6, Keys: 3},
 		}
 		a := activityAt(t, nodes[0])
 		if diff := cmp.Diff(want, a.Policies, cmpopts.IgnoreFields(want[0], "Limits")); diff != "" {

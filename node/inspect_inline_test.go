@@ -17,7 +17,7 @@ func dailyInline(name, key string, count int64) policy.Request {
 	return policy.Request{Policy: name, Key: key, Limit: &bucket.Limit{Count: count, Per: 24 * time.Hour, Burst: count}}
 }
 
-const hashedKeys = "attributes: {session: {hash: true}}\npolicies: {hidden: {key: [session], limits: [{rate: 1/s}]}}"
+const hashedKeys = "attributes: {session: {hash: true}}\npolicies: {hidden: {key: [session], limits: [{rate: 1/d}]}}"
 
 func TestInvestigateInlineLimit(t *testing.T) {
 	explaining(t, hashedKeys, func(t *testing.T, nodes []*Node) {
@@ -30,7 +30,7 @@ func TestInvestigateInlineLimit(t *testing.T) {
 		check(t, nodes[0], dailyInline("exports", "bob", 9))
 		for _, n := range nodes {
 			r, text := why(t, n, d, "")
-			if r.Key != "ann" || r.Reset != "drossel reset --inline exports ann" || len(r.Now) != 1 || r.Now[0].Used != "2" {
+			if r.Key != "ann" || r.Reset != "drossel reset exports ann" || len(r.Now) != 1 || r.Now[0].Used != "2" {
 				t.Errorf("why: %s", text)
 			}
 			for key, want := range map[string]string{"ann": "2 of 2", "bob": "1 of 9", "cy": "0 of 9"} {

@@ -57,7 +57,8 @@ func ShownLimitName(policy, limit string) string {
 func FormatWindows(windows []bucket.Limit) string {
 	texts := make([]string, len(windows))
 	for i, l := range windows {
-		if texts[i] = FormatWindow(l); l.Algorithm == bucket.CalendarWindow {
+		texts[i] = FormatWindow(l)
+		if l.Algorithm == bucket.CalendarWindow {
 			texts[i] = "quota " + texts[i]
 		}
 	}

@@ -21,7 +21,8 @@ type KeyLimits struct {
 	// to what the key had before. {"expires_at": "now"} ends all temporary overrides of the key. In
 	// results, "then" has the override that follows, if any. A text with "then" replaces everything.
 	Text string
-	// Force accepts a name that is no policy, and that no node has seen as a limit in code.
+	// Force accepts a name that is no policy, and that no node has seen as a limit in code. For such a limit,
+	// it also accepts a key that looks like a pattern.
 	Force bool
 }
 

@@ -2,6 +2,7 @@ package limit_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -33,10 +34,11 @@ func TestQuotaKeepsItsUsage(t *testing.T) {
 }
 
 func TestQuotaWithoutDataDirSaysWhatToAdd(t *testing.T) {
-	for name, cfg := range map[string]limit.Config{"embedded": {}, "remote": {Remote: startDaemon(t)}} {
+	daemon := daemonWith(t, "", func(context.Context, string) {})
+	for name, cfg := range map[string]limit.Config{"embedded": {}, "remote": {Remote: daemon}} {
 		var log bytes.Buffer
 		cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
-		h := open(t, cfg).Limit("5/s", limit.Named("exports"), limit.Quota("9/year"))(emptyPage)
+		h := limiterWith(t, cfg, "").Limit("5/s", limit.Named("exports"), limit.Quota("9/year"))(emptyPage)
 		if wantStatuses(t, h, "/", "", 500); !strings.Contains(log.String(), "set DataDir") {
 			t.Errorf("%s: the log lacks the advice:\n%s", name, &log)
 		}
@@ -44,7 +46,7 @@ func TestQuotaWithoutDataDirSaysWhatToAdd(t *testing.T) {
 }
 
 func TestQuotaThroughADaemon(t *testing.T) {
-	l := open(t, limit.Config{Remote: daemonWith(t, twoAnHour, nil)})
+	l := open(t, limit.Config{Remote: serveNode(t, open(t, limit.Config{DataDir: t.TempDir()}).Node())})
 	for _, rate := range []string{"", "100/s", "100/s; 1000/d"} {
 		wantAllowed(t, must(l.NamedRate("exports", rate, limit.Quota("2/year"))), "key"+rate, true, true, false)
 	}

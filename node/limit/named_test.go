@@ -124,7 +124,7 @@ func TestInvalidNamedRate(t *testing.T) {
 	}{
 		{"", "1/s", "has 0 bytes", nil},
 		{"jobs", "often", "rate of NamedRate", nil},
-		{"jobs", "1/s", "only the option Burst", []limit.Option{limit.ByHeader("X-User")}},
+		{"jobs", "1/s", "only the options Burst", []limit.Option{limit.ByHeader("X-User")}},
 	} {
 		_, err := l.NamedRate(c.name, c.rate, c.options...)
 		if !errors.Is(err, limit.ErrConfig) || !strings.Contains(err.Error(), c.want) {

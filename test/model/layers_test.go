@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket/policy"
@@ -46,6 +47,7 @@ func (s changeLayers) run(r *runner) {
 			l.block(fmt.Sprint("blocked", i))
 			l.spend(key, 1+l.random.Int64N(s.Scale/2))
 			time.Sleep(3 * time.Second) // leases and allowances end
+			synctest.Wait()
 			l.compareUsage(key)
 		}
 	})

@@ -38,7 +38,7 @@ func TestInvestigateRateInCode(t *testing.T) {
 	for _, step := range []struct{ method, path, body, want string }{
 		{"GET", "/export", "", "exported"},
 		{"GET", "/export", "", `"status":429`},
-		{"POST", "/ui/api/why", `{"text": "ann"}`, "drossel reset --inline exports ann"},
+		{"POST", "/ui/api/why", `{"text": "ann"}`, "drossel reset exports ann"},
 		{"GET", "/v1/usage?policy=exports&key=ann", "", `"used":1`},
 		{"GET", "/ui/api/overview?policy=exports", "", `"text":"1/d, in code"`},
 		{"GET", "/ui/api/policy?name=exports", "", "rate in code"},

@@ -69,7 +69,7 @@ func newRemoteOverrides(t *testing.T) (*Overrides, *remoteOwner) {
 	}
 	owner.store = newStore("", &owner.mux)
 	return &Overrides{
-		cl: cl, log: audit.New(audit.Config{Logger: log, Keep: time.Hour}), rules: e.Rules,
+		cl: cl, log: audit.New(audit.Config{Logger: log, Keep: time.Hour}), rules: e.Rules, inCode: e.InCode.Windows,
 		store: newStore("b", new(cluster.Mux)), findKey: func(context.Context) policy.FindKey { return nil },
 	}, owner
 }

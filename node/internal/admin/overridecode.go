@@ -5,7 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/drossel-dev/drossel/bucket"
@@ -20,7 +22,7 @@ import (
 )
 
 // The override of a limit in code is stored where a policy of that name would have it, and copied to the bucket of
-// every window that the code could state. See "Limits in code" in the DESIGN.md of package rules.
+// every window that the code could state. See "Limits in code" in ../engine/rules/DESIGN.md.
 
 var errCodeUnfinalized = fmt.Errorf("%w: an override of a limit in code cannot be stored before the upgrade is "+
 	"finalized: run drossel upgrade finalize", policy.ErrInvalid)
@@ -77,10 +79,14 @@ func (o *Overrides) resolveInCode(
 		_, c.stored = credits.Cut(was)
 		return nil
 	}
-	if windows == nil && !k.Force && !hasAmounts(was) {
+	if windows == nil && !k.Force {
 		_, unknown := set.Rule(k.Policy)
 		return fmt.Errorf("%w (no node has seen a limit in code of that name since it started, either: "+
 			"if your code has one, use --force)", unknown)
+	}
+	if was == "" && !k.Force && slices.ContainsFunc(c.name.Parts, looksLikePattern) {
+		return fmt.Errorf("%w: an override applies to one key, which is neither a pattern nor a network: "+
+			"if your code has exactly this key, use --force; to block a network, run drossel block add", policy.ErrInvalid)
 	}
 	if !o.cl.Finalized(cluster.Version8) { // the last release would leave such a key to its fallback
 		return errCodeUnfinalized
@@ -99,6 +105,12 @@ func (o *Overrides) resolveInCode(
 	c.warning = res.Warning
 	c.Text = expiry.Describe(c.stored, now)
 	return nil
+}
+
+// looksLikePattern reports whether a part of a key has a "*", or is a network other than that of one IPv6 client.
+func looksLikePattern(part string) bool {
+	network, err := netip.ParsePrefix(part)
+	return strings.Contains(part, "*") || err == nil && network.Bits() != 64
 }
 
 // mergeAmounts is an expiry.Merge for a limit in code with the given windows, or nil if those are unknown.

@@ -49,3 +49,26 @@ func TestOverridesOfLimitsInCode(t *testing.T) {
 	run("forget-key later ann --yes", 0)
 	run("check later ann --limit 5/s", 0)
 }
+
+func TestPolicyTakesOverALimitInCode(t *testing.T) {
+	run := drossel.LiveNode(t, "{version: 1, policies: {}}")
+	apply := func(fields string, code int, says ...string) {
+		t.Helper()
+		commandtest.WriteFile(t, "p.yaml", "{version: 1, policies: {exports: {"+fields+"}}}")
+		run("policy apply p.yaml", code, says...)
+	}
+	run("check exports ann --limit 1/h", 0)
+	run("override set exports ann --rate 3/h", 0)
+	run("override set exports *@spam.example --rate 0/s", 1, "neither a pattern")
+	apply("key: [user], limits: [{credits: 5}]", 1, "cannot replace the limit in code")
+	apply("key: [tenant, user], limits: [{rate: 2/h}]", 1, "has 2 attributes")
+	apply("key: [user], limits: [{quota: 2/month}]", 1, "cannot take its override")
+	apply("key: [user], limits: [{name: hourly, rate: 2/h}, {name: monthly, quota: 9/month}]", 0)
+	run("check exports bob --limit 1/h", 0, "1 of 2 left")
+	run("check exports ann --limit 1/h", 0, "2 of 3 left")
+	run("usage exports ann", 0, "an override of the policy, which replaces the limit in code")
+	run("policy explain --policy exports --key bob", 0, "it replaces the limit in code")
+	run("override set exports ann --quota 20/month", 0, "hourly: 3/h", "monthly: quota 20/month")
+	run("override rm exports ann", 0)
+	run("check exports ann --limit 1/h", 0, "0 of 2 left")
+}

@@ -79,8 +79,8 @@ func TestLimitsSetOne(t *testing.T) {
 		code       int
 		want, says string
 	}{
-		{"set api bob --rate 7/h", 0, `{"keep_others":true,"limits":[{"name":"minute","rate":"7/h"}]}`, ""},
-		{"set both bob --rate 7/h", 1, "", `policy "both" has several limits: name one of them: "minute", "day"`},
+		{"set api bob --rate 7/h", 0, `{"keep_others":true,"limits":[{"name":"minute","partial":true,"rate":"7/h"}]}`, ""},
+		{"set both bob --rate 7/h --burst 9", 1, "", `policy "both" has several limits: name one of them: "minute", "day"`},
 		{"set both bob --rate 7/h --name minute", 0, `{"keep_others":true,"limits":[{"name":"minute","partial":true,"rate":"7/h"}]}`, ""},
 		{"set both bob --quota 70/day --name day", 0, `{"keep_others":true,"limits":[{"name":"minute","partial":true,"rate":"7/h"},` +
 			`{"name":"day","partial":true,"quota":"70/day"}]}`, ""},
@@ -141,7 +141,7 @@ func TestImportCustomerFile(t *testing.T) {
 			if s.Code != 1 || !strings.Contains(s.Stdout, want) || dry && !strings.Contains(s.Stdout, "2 new, 0 changed, 0 unchanged, 3 refused: a dry run changes nothing") {
 				t.Errorf("%s: %+v, want %s", what, s, want)
 			}
-			for key, text := range map[string]string{"ann": `{"tier":"gold"}`, composed: `{"keep_others":true,"limits":[{"name":"minute","rate":"5/s"}]}`, "bob": "", "eve": "", decomposed: ""} {
+			for key, text := range map[string]string{"ann": `{"tier":"gold"}`, composed: `{"keep_others":true,"limits":[{"name":"minute","partial":true,"rate":"5/s"}]}`, "bob": "", "eve": "", decomposed: ""} {
 				if dry {
 					text = ""
 				}
@@ -152,7 +152,7 @@ func TestImportCustomerFile(t *testing.T) {
 		}
 		s := limits("key,tier,rate\nann,,8/s\n"+composed+",,5/s\nzoe,gold,\n", "import", "-", "--policy", "api", "--dry-run")
 		for _, want := range []string{
-			`-:2: changed: {"limits":[{"name":"minute","rate":"8/s"}],"tier":"gold"}, was {"tier":"gold"}`, "1 new, 1 changed, 1 unchanged, 0 refused",
+			`-:2: changed: {"limits":[{"name":"minute","partial":true,"rate":"8/s"}],"tier":"gold"}, was {"tier":"gold"}`, "1 new, 1 changed, 1 unchanged, 0 refused",
 		} {
 			if s.Code != 0 || !strings.Contains(s.Stdout, want) {
 				t.Errorf("%s: %+v, want %s", what, s, want)

@@ -34,6 +34,8 @@ type inlineReply struct {
 	Busy    bool           // allowances are being recalled
 	// Windows has those of a recent check, for each of Names that the node has seen.
 	Windows map[string][]bucket.Limit `json:",omitempty"`
+	// KeyParts has the number of parts of a key, for the same names.
+	KeyParts map[string]int `json:",omitempty"`
 }
 
 // An InlineBucket is the usage of a key under the inline limit that it was last checked against.
@@ -86,6 +88,19 @@ func (in *Inline) Windows(ctx context.Context, names ...string) map[string][]buc
 				all[name] = windows
 			}
 		}
+	}
+	return all
+}
+
+// KeyParts is like Windows, for the number of parts of a key.
+func (in *Inline) KeyParts(ctx context.Context, names ...string) map[string]int {
+	if len(names) == 0 {
+		return nil
+	}
+	all := make(map[string]int)
+	replies, _ := inlineCall.Gather(ctx, in.local.cl, inlineQuery{Names: names})
+	for _, reply := range replies {
+		maps.Copy(all, reply.KeyParts)
 	}
 	return all
 }
@@ -154,7 +169,9 @@ func (in *Inline) serve(_ protocol.Hello, q inlineQuery) (inlineReply, error) {
 		if n := in.names.All()[name]; n != nil {
 			if reply.Windows == nil {
 				reply.Windows = make(map[string][]bucket.Limit)
+				reply.KeyParts = make(map[string]int)
 			}
+			reply.KeyParts[name] = n.KeyParts
 			reply.Windows[name], _ = n.Recent()
 		}
 	}

@@ -33,6 +33,8 @@ type InlineNames struct {
 // An InlineName is what a node knows of the inline limits with one name.
 type InlineName struct {
 	Counts Counts
+	// KeyParts is the number of parts in the key of the first check.
+	KeyParts int
 
 	mu     sync.Mutex
 	recent []bucket.Limit // its windows; it is replaced, and never modified
@@ -100,7 +102,7 @@ func (ns *InlineNames) add(req *policy.Request) *InlineName {
 	if n := known[req.Policy]; n != nil || len(known) >= maxInlineNames {
 		return n
 	}
-	n := &InlineName{recent: windowsOf(req)}
+	n := &InlineName{recent: windowsOf(req), KeyParts: max(len(req.Parts), 1)}
 	all := map[string]*InlineName{strings.Clone(req.Policy): n}
 	maps.Copy(all, known)
 	ns.byName.Store(&all)

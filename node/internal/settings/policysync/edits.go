@@ -175,5 +175,8 @@ func (s *Syncer) reviewRevision(ctx context.Context, e *policy.Edition, set *pol
 	if !policy.HasLossCheck(ctx) || e.Back != 0 || e.Name == beforeFirst && e.Withdrawn { // a rollback
 		return r, nil
 	}
+	if err := s.guardCode(ctx, before, after); err != nil {
+		return r, err
+	}
 	return r, s.guard(ctx, before, after, s.guarded(name, before, after, !e.Withdrawn, true))
 }

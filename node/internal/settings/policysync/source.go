@@ -59,6 +59,9 @@ func (s *Syncer) Deliver(ctx context.Context, own Policies) (displaces bool, err
 			before = s.storedBefore(own.Set)
 		}
 		losses := s.guarded(name, before, own.Set, !displaces || samePolicies(state.Own.Set, before), false)
+		if err := s.guardCode(ctx, before, own.Set); err != nil && !s.isVouchedFor(ctx, digest) {
+			return false, err
+		}
 		if len(losses) > 0 && !s.isVouchedFor(ctx, digest) {
 			if err := s.guard(ctx, before, own.Set, losses); err != nil {
 				return false, err
@@ -91,6 +94,14 @@ func (s *Syncer) guard(ctx context.Context, before, after *policy.Set, losses []
 		return edits.Refusal(losses, after, errNotReady)
 	}
 	return s.cfg.Guard(ctx, before, after, losses)
+}
+
+// guardCode refuses an edit for Config.GuardCode. A node that is not ready has seen no limit in code.
+func (s *Syncer) guardCode(ctx context.Context, before, after *policy.Set) error {
+	if s.cfg.GuardCode == nil || before == nil || !s.isReady() {
+		return nil
+	}
+	return s.cfg.GuardCode(ctx, before, after)
 }
 
 func (s *Syncer) isReady() bool { return s.cfg.Ready == nil || s.cfg.Ready() == nil }
