@@ -3,7 +3,7 @@
 import { parseAddress } from "./address.js";
 import type { Incoming } from "./guard.js";
 import { Proxies, type ProxyOptions } from "./proxies.js";
-import { IGNORED_NUMBER, UNTRUSTED_PROXY, warnOnce } from "./warnings.js";
+import { UNTRUSTED_PROXY, warnOnce } from "./warnings.js";
 
 /** Stands for an address that may be a proxy's, or forged. A node refuses the limits that would use it. */
 export const IN_DOUBT = "(in doubt)";
@@ -27,9 +27,6 @@ export class AddressFinder {
   constructor(client: object, options: ProxyOptions) {
     this.#client = client;
     this.#proxies = new Proxies(options);
-    if (options.trustedNetworks?.length && options.trustedProxies) {
-      warnOnce(client, IGNORED_NUMBER);
-    }
   }
 
   /** Returns the client's address, IN_DOUBT or "". `option` is the result of the option ip, if that is set. */

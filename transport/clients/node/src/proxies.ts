@@ -50,6 +50,9 @@ export class Proxies {
     if (!Number.isSafeInteger(trustedProxies) || trustedProxies < 0) {
       throw wrong("the option trustedProxies", trustedProxies, "the number of your proxies, such as 1");
     }
+    if (trustedNetworks.length > 0 && trustedProxies > 0) {
+      throw new TypeError("drossel: set either trustedNetworks or trustedProxies");
+    }
     if (typeof clientIpHeader !== "string" || !/^[\w-]*$/.test(clientIpHeader)) {
       throw wrong("the option clientIpHeader", clientIpHeader, "the name of one header");
     }

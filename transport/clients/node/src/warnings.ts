@@ -4,8 +4,6 @@ export const UNTRUSTED_PROXY = "too few proxies are trusted, so one counts as th
   'one limit: add it to "trust proxy" in Express, trustProxy in Fastify, or the option trustedNetworks or ' +
   "trustedProxies, and set clientIpHeader if it does not write X-Forwarded-For";
 
-export const IGNORED_NUMBER = "the option trustedProxies is ignored, because trustedNetworks replaces it: keep only one";
-
 export const HIDDEN_MOUNTS = "some mounts of an Express route cannot be inspected, so its pattern has /*mount in their " +
   "place, and may equal that of other routes: pass routers directly to use(), and mount apps on apps, at string paths";
 

@@ -96,7 +96,6 @@ for (const name of ["express", "fastify"]) {
     ["trust of everybody that an option replaces", { trustedProxies: 1 }, true, "10.0.0.1"],
     ["trust of everybody, with another key", { key: () => "ann" }, true, "10.0.0.1"],
     ["the wrong header alone", { clientIpHeader: "X-Real-IP" }, false, "10.0.0.1", /too few proxies/],
-    ["networks and a number", { trustedNetworks: ["private"], trustedProxies: 2 }, false, "10.0.0.1", /trustedProxies is ignored/],
     ["the wrong network", { trustedNetworks: ["198.51.100.0/24"] }, false, "10.0.0.1", /too few proxies/],
     ["the wrong header", { trustedProxies: 1, clientIpHeader: "X-Real-IP" }, false, "198.51.100.7", /too few proxies/],
     ["an option ip that trusts everybody", { ip: frameworkAddress }, true, "10.0.0.1", /in doubt/],
@@ -139,6 +138,7 @@ test("counts the user, or else the address", async () => {
 test("rejects invalid options for proxies and users", () => {
   for (const options of [
     { trustedNetworks: "private" }, { trustedNetworks: ["*"] }, { trustedNetworks: ["10.0.0.0/33"] }, { trustedProxies: true },
+    { trustedNetworks: ["private"], trustedProxies: 2 },
     { trustedProxies: -1 }, { clientIpHeader: "A, B" }, { policy: "api", user() {} }, { rate: "1/s", user() {}, key() {} },
   ]) {
     assert.throws(() => limitFetch(local(), options), /^TypeError: drossel: /, JSON.stringify(options));

@@ -97,7 +97,6 @@ def remote_address(environ):
     [
         ({"client_ip_header": "X-Real-IP"}, "10.0.0.1", "too few proxies"),
         ({"trusted_networks": ["private"]}, "10.0.0.1", None),
-        ({"trusted_networks": ["private"], "trusted_proxies": 2}, "10.0.0.1", "trusted_proxies is ignored"),
         ({"trusted_networks": ["198.51.100.0/24"]}, "10.0.0.1", "too few proxies"),
         ({"trusted_proxies": 1, "client_ip_header": "X-Real-IP"}, "198.51.100.7", "too few proxies"),
         ({"key": remote_address}, "2001:db8::1", None),
@@ -159,6 +158,7 @@ def test_counts_the_user_or_else_the_address():
         {"policy": ""},
         {"trusted_proxies": True},
         {"trusted_proxies": -1},
+        {"trusted_networks": ["private"], "trusted_proxies": 2},
         {"client_ip_header": "A, B"},
         {"policy": "api", "user": str},
         {"rate": "1/s", "user": str, "key": str},

@@ -45,8 +45,6 @@ class AddressFinder:
         )
         self._warn_once = warn_once
         self._server: Server | None = None
-        if options.get("trusted_networks") and options.get("trusted_proxies"):
-            warn_once("drossel: trusted_proxies is ignored, because trusted_networks replaces it; keep only one")
 
     def find(self, incoming: Incoming, given: str | None) -> str:
         """Returns the client's address, IN_DOUBT or "". `given` is the result of the option ip, if that is set."""

@@ -24,6 +24,8 @@ class Proxies:
             raise TypeError(f"drossel: trusted_networks is {networks!r}, want a list, such as ['private']")
         if number is not None and (type(number) is not int or number < 0):
             raise TypeError(f"drossel: trusted_proxies is {number!r}, want the number of your proxies, such as 1")
+        if networks and number:
+            raise TypeError("drossel: set either trusted_networks or trusted_proxies")
         if header is not None and not (isinstance(header, str) and re.fullmatch(r"[\w-]*", header, re.ASCII)):
             raise TypeError(f"drossel: client_ip_header is {header!r}, want the name of one header")
         texts = [str(text).strip() for text in networks or ()]
