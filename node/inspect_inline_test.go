@@ -73,7 +73,8 @@ func TestSecretInlineKeysAreHidden(t *testing.T) {
 			u, usageErr := nodes[0].Usage(ctx, policy.Request{Policy: name, Key: key})
 			o, err := nodes[1].Overview(ctx, "")
 			text, _ := json.Marshal([]any{r, u, o})
-			if invalid == nil || usageErr != nil || err != nil || u.Limits[len(u.Limits)-1].Used != "1" ||
+			isReplaced := name == "hidden" // so its invalid limit does not matter
+			if (invalid == nil) != isReplaced || usageErr != nil || err != nil || u.Limits[len(u.Limits)-1].Used != "1" ||
 				strings.Contains(string(text), "hush") {
 				t.Errorf("%s: %v, %v, %v: %s", name, invalid, usageErr, err, text)
 			}

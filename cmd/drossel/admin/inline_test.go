@@ -62,7 +62,7 @@ func TestInvestigateRateInCode(t *testing.T) {
 		}
 	}
 	limiter.Close()
-	if !strings.Contains(logged.String(), "name=exports\n") {
+	if !strings.Contains(logged.String(), "limit=exports\n") {
 		t.Errorf("the denial is not logged:\n%s", &logged)
 	}
 }

@@ -12,5 +12,5 @@ import (
 // drossel has the commands that the tests of this package run.
 var drossel = commandtest.With(
 	Command, accesscmd.APIKey, accesscmd.Customer, checkcmd.Check, monitorcmd.Audit, monitorcmd.Why, policycmd.Command,
-	usagecmd.Usage,
+	usagecmd.ForgetKey, usagecmd.Reset, usagecmd.Usage,
 )

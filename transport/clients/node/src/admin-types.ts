@@ -51,6 +51,10 @@ export interface OverrideFields {
   unlimited?: boolean;
   /** Keep the limits that `limits` does not name. Default: true for a map, false for a list. */
   keepOthers?: boolean;
+  /** Changes the rate of its period, or else the only rate. A limit in code takes only this, `quota` and `unlimited`. */
+  rate?: string;
+  /** Changes the only quota, such as "5000/month". */
+  quota?: string;
   expiresAt?: Date | string;
 }
 

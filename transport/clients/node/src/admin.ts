@@ -16,7 +16,7 @@ type CustomerCharge = Pick<RefundOptions, "attributes" | "cost" | "costs" | "req
 
 const CHARGE = ["attributes", "cost", "costs", "requestId"];
 const API_KEY = ["user", "tenant", "tier", "name", "addresses", "expiresAt"];
-const OVERRIDE = ["limits", "tier", "unlimited", "keepOthers", "expiresAt"];
+const OVERRIDE = ["rate", "quota", "limits", "tier", "unlimited", "keepOthers", "expiresAt"];
 
 /**
  * Manages customers, API keys, overrides and credits, and reads usage. There is no fallback: a call

@@ -196,13 +196,19 @@ class AsyncAdmin:
         policy: str,
         key: Key,
         *,
+        rate: str | None = None,
+        quota: str | None = None,
         tier: str | None = None,
         limits: Mapping[str, Any] | Sequence[Mapping[str, Any]] | None = None,
         unlimited: bool | None = None,
         expires_at: datetime | None = None,
     ) -> OverrideChange:
-        """Gives a key a tier, no limit, or limits such as `{"requests": "50/s"}`. A list removes its other limits."""
-        fields = {"tier": tier, "limits": limits, "unlimited": unlimited, "expires_at": _time(expires_at)}
+        """Gives a key a tier, no limit, or limits such as `{"requests": "50/s"}`. A list removes its other limits.
+
+        `rate` and `quota` change the key's limit of that kind. A limit in code takes only those and `unlimited`.
+        """
+        amounts = {"rate": rate, "quota": quota, "unlimited": unlimited}
+        fields = {**amounts, "tier": tier, "limits": limits, "expires_at": _time(expires_at)}
         return load(OverrideChange, await self._send("PUT", _path("limits", policy, *_parts(key)), fields))
 
     async def get_override(self, policy: str, key: Key) -> Json | None:
