@@ -75,6 +75,10 @@ func TestPolicyReplacesLimitInCode(t *testing.T) {
 	if results[0].Decision.Allowed || results[1].Decision.Remaining != 1 || requests[0].Limit == nil {
 		t.Errorf("a batch got %+v, and left the requests %+v", results, requests)
 	}
+	results = l.Node().CheckTogether(t.Context(), requests)
+	if results[0].Decision.Allowed || results[0].Decision.Limit != 2 || requests[0].Limit == nil {
+		t.Errorf("a group got %+v, and left the requests %+v", results, requests)
+	}
 }
 
 func TestRateOfConfigReplacesNoOtherLimit(t *testing.T) {

@@ -59,7 +59,25 @@ func selectKeys(ctx context.Context, o *Overrides, q KeyToForget) (*selection, e
 	if !used {
 		return nil, fmt.Errorf("%w: no policy has a key with the attribute %.60q", policy.ErrInvalid, q.Attribute)
 	}
+	s.noteInCode(ctx, o, q)
 	return s, nil
+}
+
+// noteInCode reports the overrides of limits in code whose key is the value. Nothing says which attribute such a
+// key is, so it may be another customer's.
+func (s *selection) noteInCode(ctx context.Context, o *Overrides, q KeyToForget) {
+	for query := (policy.KeyQuery{}); ; {
+		page, err := o.store.ListWithPart(ctx, query, q.Value)
+		for _, k := range page.Keys {
+			if _, unknown := o.rules.Load().Rule(k.Policy); unknown != nil && slices.Contains(k.Parts, q.Value) && hasAmounts(k.Text) {
+				s.missedOverrides = append(s.missedOverrides, fmt.Sprintf("an override of the limit in code %s whose key has "+
+					"this value: if it is theirs, run drossel forget-key %[1]s KEY", k.Policy))
+			}
+		}
+		if query.After = page.Next; err != nil || query.After == "" {
+			return
+		}
+	}
 }
 
 // addComposite adds the matching keys of a policy whose keys have several parts. It finds only keys

@@ -33,6 +33,10 @@ func (e *Engine) CheckTogether(ctx context.Context, reqs []policy.Request) []pol
 		return rules.FailAll(results, which, err)
 	}
 	set := e.Rules.Load()
+	isReplaced := func(req policy.Request) bool { return req.Limit != nil && set.Replacement(req.Policy) != nil }
+	if slices.ContainsFunc(reqs, isReplaced) { // resolve modifies such a request
+		reqs = slices.Clone(reqs)
+	}
 	g := group{Engine: e, set: set, reqs: reqs, results: results}
 	g.isGroup = len(reqs) > 1
 	if set.Policies.APIKeys() != nil || set.HasCustomers || set.HasBlocks() {

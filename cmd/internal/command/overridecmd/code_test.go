@@ -46,6 +46,7 @@ func TestOverridesOfLimitsInCode(t *testing.T) {
 	run("check exports bob --limit 1/h", 0, "6 of 7 left")
 	run("override set later ann --rate 0/s --force", 0)
 	run("check later ann --limit 5/s", 1)
+	run("forget-key --attr user=ann", 0, "an override of the limit in code later")
 	run("forget-key later ann", 0)
 	run("check later ann --limit 5/s", 0)
 }

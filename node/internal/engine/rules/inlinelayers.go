@@ -35,7 +35,9 @@ func (s *Set) Replace(req *policy.Request) (*Rule, error) {
 	if r == nil {
 		return nil, nil
 	}
-	s.builder.Counters.Inline.countsOf(req) // so that reports can say that the code has this name too
+	if names := &s.builder.Counters.Inline; !names.MayHave(req.Policy) {
+		names.countsOf(req) // so that reports can say that the code has this name too
+	}
 	if r.codeRefusal != nil {
 		return nil, r.codeRefusal
 	}
