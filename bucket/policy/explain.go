@@ -37,6 +37,8 @@ type ExplainedPolicy struct {
 	Limits  []ExplainedLimit `json:"limits,omitempty"`
 	// With lists the policies that are decided together with this one.
 	With []string `json:"with,omitempty"`
+	// ReplacesCode reports that the policy replaces a limit in code of its name. Only a node fills it in.
+	ReplacesCode bool `json:"replaces_code,omitempty"`
 	// CostAfter is Policy.CostAfter.
 	CostAfter bool `json:"cost_after,omitempty"`
 	// Queue describes how the request waits, Tier its Standing, and Protect the backend protection.

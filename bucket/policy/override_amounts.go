@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -21,6 +22,9 @@ type Amounts struct {
 	Rates     []bucket.Limit
 	Quota     *bucket.Limit
 	Unlimited bool
+	// ForPeriod, unless it is 0, is the period of the only rate that the key had when the first of Rates was set. It
+	// keeps changing that rate if the key gains others.
+	ForPeriod time.Duration
 }
 
 // ErrNotAmounts is the error of ParseAmounts for an override of another kind.
@@ -44,6 +48,11 @@ func ParseAmounts(text string) (a Amounts, err error) {
 	if slices.ContainsFunc(a.Rates, func(l bucket.Limit) bool { return l.Algorithm != bucket.TokenBucket }) {
 		return a, errors.New("an override changes only the amount of a rate: remove sliding or paced")
 	}
+	if fields.ForPeriod != "" {
+		if a.ForPeriod, err = time.ParseDuration(fields.ForPeriod); err != nil || a.ForPeriod <= 0 || a.Rates == nil {
+			return a, errors.New(`for_period needs a rate, and a duration such as "1h"`)
+		}
+	}
 	if fields.Quota != "" {
 		quota, err := ParseQuota(fields.Quota)
 		a.Quota = &quota
@@ -63,27 +72,40 @@ func (a Amounts) String() string {
 	if a.Quota != nil {
 		fields.Quota = FormatWindow(*a.Quota)
 	}
+	if a.ForPeriod != 0 {
+		fields.ForPeriod = a.ForPeriod.String()
+	}
 	return encodeJSON(fields)
 }
 
 func deniesAll(rate bucket.Limit) bool { return rate.Count == 0 }
 
-// Over returns a with the amounts of an earlier override that it leaves alone. hasOneRate is set if the key is
-// known to have only one rate, which any rate changes.
-func (a Amounts) Over(earlier Amounts, hasOneRate bool) Amounts {
+// Over returns a with the amounts of an earlier override that it leaves alone. limits are those of the key, as far
+// as they are known.
+func (a Amounts) Over(earlier Amounts, limits []bucket.Limit) Amounts {
 	if a.Unlimited {
 		return a
 	}
 	if a.Quota == nil {
 		a.Quota = earlier.Quota
 	}
-	if len(a.Rates) > 0 && (hasOneRate || slices.ContainsFunc(a.Rates, deniesAll)) {
+	if slices.ContainsFunc(a.Rates, deniesAll) {
+		return a
+	}
+	rates := slices.DeleteFunc(slices.Clone(limits), func(l bucket.Limit) bool { return l.Algorithm == bucket.CalendarWindow })
+	if len(a.Rates) > 0 && len(rates) == 1 { // any rate changes that one
+		if len(a.Rates) == 1 && a.Rates[0].Per != rates[0].Per && a.ForPeriod == 0 {
+			a.ForPeriod = rates[0].Per
+		}
 		return a
 	}
 	isReplaced := func(old bucket.Limit) bool {
 		return slices.ContainsFunc(a.Rates, func(l bucket.Limit) bool {
 			return deniesAll(old) || PeriodClass(l) == PeriodClass(old)
 		})
+	}
+	if len(earlier.Rates) > 0 && !isReplaced(earlier.Rates[0]) {
+		a.ForPeriod = earlier.ForPeriod
 	}
 	a.Rates = append(slices.DeleteFunc(slices.Clone(earlier.Rates), isReplaced), a.Rates...)
 	return a
@@ -101,6 +123,8 @@ func (a Amounts) Change(l bucket.Limit, isOnly bool) (_ bucket.Limit, changed bo
 		amount = *a.Quota
 	case !isQuota && same >= 0:
 		amount = a.Rates[same]
+	case !isQuota && a.ForPeriod != 0 && a.ForPeriod == l.Per:
+		amount = a.Rates[0]
 	case !isQuota && isOnly && len(a.Rates) > 0:
 		amount = a.Rates[len(a.Rates)-1]
 	default:
@@ -140,8 +164,9 @@ func (a Amounts) ChangeAll(limits []bucket.Limit) (after []bucket.Limit, changed
 	if slices.ContainsFunc(a.Rates, deniesAll) {
 		return after, changed, nil
 	}
-	for _, rate := range a.Rates {
-		if rates != 1 && !slices.ContainsFunc(limits, func(l bucket.Limit) bool { return l.Per == rate.Per }) {
+	for i, rate := range a.Rates {
+		isMeant := func(l bucket.Limit) bool { return l.Per == rate.Per || i == 0 && l.Per != 0 && l.Per == a.ForPeriod }
+		if rates != 1 && !slices.ContainsFunc(limits, isMeant) {
 			err = fmt.Errorf("the key has %d rates, and none with the period of %s", rates, FormatRate(rate))
 		}
 	}
@@ -156,6 +181,7 @@ func (a Amounts) ChangeAll(limits []bucket.Limit) (after []bucket.Limit, changed
 
 // amountText is the stored form of Amounts.
 type amountText struct {
+	ForPeriod string `json:"for_period,omitempty" yaml:"for_period"`
 	Quota     string `json:"quota,omitempty"`
 	Rate      string `json:"rate,omitempty"`
 	Unlimited bool   `json:"unlimited,omitempty"`
@@ -194,16 +220,7 @@ func withLimitNames(text string, variant *Policy, mode purpose) (string, error) 
 	if err != nil {
 		return "", err
 	}
-	var names []string
-	var limits []bucket.Limit
-	for _, l := range variant.ownLimits() {
-		// An amount states no unit, and a block has to hold whatever the limits count.
-		isMeant := unitOf(l.Unit) == Requests || slices.ContainsFunc(a.Rates, deniesAll)
-		if isMeant && !l.Credits && !l.InFlight {
-			names = append(names, l.Name)
-			limits = append(limits, l.Limit)
-		}
-	}
+	names, limits := a.meantFor(variant)
 	after, changed, err := a.ChangeAll(limits)
 	if len(changed) == 0 || err != nil && mode == toSet {
 		return "", cmp.Or(err, errors.New("the key has no rate or quota"))
@@ -216,6 +233,31 @@ func withLimitNames(text string, variant *Policy, mode purpose) (string, error) 
 		}
 	}
 	return encodeJSON(map[string]any{"limits": byName}), nil
+}
+
+// meantFor returns the limits of a variant that a can change. An amount states no unit, but a block has to hold
+// whatever the limits count.
+func (a Amounts) meantFor(variant *Policy) (names []string, limits []bucket.Limit) {
+	for _, l := range variant.ownLimits() {
+		isMeant := unitOf(l.Unit) == Requests || slices.ContainsFunc(a.Rates, deniesAll)
+		if isMeant && !l.Credits && !l.InFlight {
+			names = append(names, l.Name)
+			limits = append(limits, l.Limit)
+		}
+	}
+	return names, limits
+}
+
+// SettleAmounts is Settle, but leaves the result in the form of Amounts if both texts have it. It then applies to a
+// limit in code too.
+func (p *Policy) SettleAmounts(old, text string) (Settled, error) {
+	s, err := p.Settle(old, text)
+	earlier, oldErr := ParseAmounts(old)
+	if a, newErr := ParseAmounts(text); err == nil && newErr == nil && (old == "" || oldErr == nil) {
+		_, limits := a.meantFor(p.enforcedRates)
+		s.Text = a.Over(earlier, limits).String()
+	}
+	return s, err
 }
 
 // TakesAmounts returns an error unless each amount of an override changes a limit of p. Other overrides pass.

@@ -88,3 +88,18 @@ func TestRateOfConfigReplacesNoOtherLimit(t *testing.T) {
 		t.Errorf("got %+v, want the limit of the request", d)
 	}
 }
+
+func TestRateOfConfigOutlastsAppliedPolicies(t *testing.T) {
+	dir := t.TempDir()
+	l := open(t, limit.Config{Rate: "3/d", DataDir: dir})
+	wantStatuses(t, l.Handler(emptyPage), "/", "", 200)
+	must(l.Node().Apply(t.Context(), "p.yaml", "{version: 1, policies: {exports: {key: [user], limits: [{rate: 2/h}]}}}"))
+	wantStatuses(t, l.Handler(emptyPage), "/", "", 200)
+	if err := l.Close(); err != nil {
+		t.Fatal(err)
+	}
+	l = open(t, limit.Config{Rate: "3/d", DataDir: dir})
+	wantStatuses(t, l.Handler(emptyPage), "/", "", 200, 429)
+	must(l.Node().Apply(t.Context(), "p.yaml", "{version: 1, policies: {default: {key: [user], limits: [{rate: 4/d}]}}}"))
+	wantStatuses(t, l.Handler(emptyPage), "/", "", 200, 429)
+}

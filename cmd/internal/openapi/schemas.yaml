@@ -313,6 +313,7 @@ written:
       tier: {type: string, description: A tier of the policy.}
       limits: {type: [array, object], items: {}, description: A list or map of limits in the policy language.}
       rate: {type: string, description: "Changes the rate of its period, or else the only rate. It can be combined only with `quota`."}
+      for_period: {type: string, description: A node adds this to `rate`. It is the period of the only rate that the key had then.}
       quota: {type: string, description: "Changes the only quota. A limit in code takes only this, `rate` and `unlimited`."}
       unlimited: {type: boolean, description: Apply no limit.}
       keep_others:

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -27,22 +28,25 @@ import (
 var errCodeUnfinalized = fmt.Errorf("%w: an override of a limit in code cannot be stored before the upgrade is "+
 	"finalized: run drossel upgrade finalize", policy.ErrInvalid)
 
-// windowsInCode returns the windows of those names in keys that are limits in code, and no policies.
+// windowsInCode returns the windows of those names in keys that are limits in code. It asks for the name of a policy
+// only if that makes a difference.
 func (o *Overrides) windowsInCode(ctx context.Context, set *rules.Set, keys ...policy.KeyLimits) map[string][]bucket.Limit {
 	names := make(map[string]bool)
 	for i := range keys {
-		if _, seen := names[keys[i].Policy]; !seen {
-			_, err := set.Rule(keys[i].Policy)
-			names[keys[i].Policy] = err != nil
+		k := &keys[i]
+		if _, seen := names[k.Policy]; seen || k.Policy == rules.TokenRates {
+			continue
+		}
+		if _, unknown := set.Rule(k.Policy); unknown != nil || set.Replacement(k.Policy) != nil && mayBeAmounts(k.Text) {
+			names[k.Policy] = true
 		}
 	}
-	var unknown []string
-	for name, isUnknown := range names {
-		if isUnknown && name != rules.TokenRates {
-			unknown = append(unknown, name)
-		}
-	}
-	return o.inCode(ctx, unknown...)
+	return o.inCode(ctx, slices.Collect(maps.Keys(names))...)
+}
+
+// mayBeAmounts is a quick test for a requested override, which may have an expiry.
+func mayBeAmounts(text string) bool {
+	return text != "" && !strings.Contains(text, "limits") && !strings.Contains(text, policy.TierAttribute)
 }
 
 // locateInCode finds the entries of a key whose name is no policy.
@@ -120,25 +124,33 @@ func mergeAmounts(old, text string, windows []bucket.Limit) (policy.Settled, err
 		_, _, err = amounts.ChangeAll(windows)
 	}
 	earlier, _ := policy.ParseAmounts(old) // anything else is left from a removed policy
-	rates := slices.DeleteFunc(slices.Clone(windows), func(l bucket.Limit) bool { return policy.IsQuotaInCode(&l) })
-	return policy.Settled{Text: amounts.Over(earlier, len(rates) == 1).String()}, err
+	return policy.Settled{Text: amounts.Over(earlier, windows).String()}, err
 }
 
-// hasAmounts reports whether a stored text has the form of an override of a limit in code.
+// hasAmounts reports whether some period of a stored text has the form of an override of a limit in code.
 func hasAmounts(stored string) bool {
-	first, _ := expiry.Active(stored, time.Time{})
-	return policy.IsAmounts(first)
+	for text, until := expiry.Active(stored, time.Time{}); ; text, until = expiry.Active(stored, until) {
+		if isAmounts := policy.IsAmounts(text); isAmounts || until.IsZero() {
+			return isAmounts
+		}
+	}
 }
 
-// dropCopies makes a change under a policy remove the copies of an override that was set before the policy
-// replaced the limit in code. They would apply again if the policy were removed.
-func (o *Overrides) dropCopies(k *policy.KeyLimits, was string, c *plannedChange) {
-	first, _ := expiry.Active(was, time.Time{})
-	amounts, err := policy.ParseAmounts(first)
-	// The overrides of policies can be unlimited too, and should not need the owners of all copies.
-	if err == nil && (!amounts.Unlimited || o.rules.Counters.Inline.All()[k.Policy] != nil) {
+// resolveUnderPolicy is resolve for the name of a policy. If that has replaced a limit in code, the copies follow
+// the change, so that it keeps applying if the policy is removed. isSeen is set if some node has seen that limit.
+func (o *Overrides) resolveUnderPolicy(set *rules.Set, k *policy.KeyLimits, was string, isSeen bool, c *plannedChange) error {
+	// The overrides of any policy can be unlimited, and those should not need the owners of all copies.
+	hadAmount := hasAmounts(was) && (strings.Contains(was, `"rate"`) || strings.Contains(was, `"quota"`))
+	isSeen = isSeen || o.rules.Counters.Inline.All()[k.Policy] != nil
+	if set.Replacement(k.Policy) != nil && (isSeen || hadAmount) {
 		c.copies, _ = o.copiesOf(requestFor(k)) // a policy may have no key, but a limit in code has one
+		c.isInCode = c.copies != nil
 	}
+	err := o.resolve(set, k, was, c)
+	if !hasAmounts(was) && !hasAmounts(c.stored) {
+		c.copies = nil
+	}
+	return err
 }
 
 // appendCopies appends the copies of a stored text. They have the number of the original, so that concurrent
@@ -165,11 +177,7 @@ func (o *Overrides) writeCopies(ctx context.Context, b *overrideBatch) {
 			continue
 		}
 		last[c.ID] = true
-		text := ""
-		if planned.isInCode {
-			text = c.Text
-		}
-		copies = appendCopies(copies, *planned.copies, r.Number, text)
+		copies = appendCopies(copies, *planned.copies, r.Number, c.Text)
 		for len(results) < len(copies) {
 			results = append(results, r)
 		}
@@ -190,7 +198,8 @@ func (o *Overrides) pruneCopies(ctx context.Context, pruned []keystore.Expired, 
 	var copies []protocol.Entry
 	for _, e := range pruned {
 		_, err := o.rules.Load().Rule(e.Key.Policy)
-		if err == nil || e.Key.Secret != nil || !hasAmounts(e.Text) {
+		isOnlyPolicy := err == nil && (o.rules.Counters.Inline.All()[e.Key.Policy] == nil || !o.cl.Finalized(cluster.Version8))
+		if isOnlyPolicy || e.Key.Secret != nil || !hasAmounts(e.Text) {
 			continue
 		}
 		if of, err := o.copiesOf(&policy.Request{Policy: e.Key.Policy, Parts: e.Key.Parts}); err == nil {

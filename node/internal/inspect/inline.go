@@ -58,6 +58,11 @@ func (u *Usage) ofInline(ctx context.Context, req policy.Request, unknown error)
 // isInline reports whether this node has counted inline limits under a name.
 func (u *Usage) isInline(name string) bool { return u.Rules.Counters.Inline.All()[name] != nil }
 
+// isSeenInCode is isInline for all nodes that answer.
+func (u *Usage) isSeenInCode(ctx context.Context, name string) bool {
+	return u.isInline(name) || len(u.Inline.Windows(ctx, name)) > 0
+}
+
 // readInline reads the inline limits of a key. p is the policy with their name, or nil.
 func (u *Usage) readInline(ctx context.Context, p *policy.Policy, req *policy.Request) (readings.InlineReport, error) {
 	key, err := policy.AppendInlineKey(nil, p, req)

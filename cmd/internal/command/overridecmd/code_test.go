@@ -64,7 +64,7 @@ func TestPolicyTakesOverALimitInCode(t *testing.T) {
 	apply("key: [user], limits: [{credits: 5}]", 1, "cannot replace the limit in code")
 	apply("key: [tenant, user], limits: [{rate: 2/h}]", 1, "has 2 attributes")
 	apply("key: [user], limits: [{quota: 2/month}]", 1, "cannot take its override")
-	apply("key: [user], limits: [{name: hourly, rate: 2/h}, {name: monthly, quota: 9/month}]", 0)
+	apply("key: [user], limits: [{name: hourly, rate: 2/h}, {name: monthly, quota: 9/month}]", 0, "replaces the limit in code of its name (1/h)")
 	run("check exports bob --limit 1/h", 0, "1 of 2 left")
 	run("check exports ann --limit 1/h", 0, "2 of 3 left")
 	run("usage exports ann", 0, "an override of the policy, which replaces the limit in code")
@@ -72,4 +72,20 @@ func TestPolicyTakesOverALimitInCode(t *testing.T) {
 	run("override set exports ann --quota 20/month", 0, "hourly: 3/h", "monthly: quota 20/month")
 	run("override rm exports ann", 0)
 	run("check exports ann --limit 1/h", 0, "0 of 2 left")
+
+	run("override set exports eve --rate 0/s", 0)
+	run("override set exports zed --unlimited", 0)
+	run("override set exports kim --rate 7/h", 0)
+	run("check exports eve --limit 1/h", 1)
+	run("policy withdraw --accept-loss", 0)
+	run("check exports eve --limit 1/h", 1)
+	run("check exports zed --limit 1/h --cost 9", 0)
+	run("check exports kim --limit 1/h", 0, "6 of 7 left")
+}
+
+func TestOverrideOutlastsANewWindow(t *testing.T) {
+	run := drossel.LiveNode(t, "{version: 1, policies: {}}")
+	run("check exports bob --limit 3/h", 0)
+	run("override set exports ann --rate 20/d", 0)
+	run("check exports ann --limit 99/s;3/h --cost 8", 0, "12 of 20 left")
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"regexp"
 	"slices"
 	"sync"
@@ -13,16 +14,30 @@ import (
 	"github.com/drossel-dev/drossel/bucket"
 	"github.com/drossel-dev/drossel/bucket/policy"
 	"github.com/drossel-dev/drossel/cmd/internal/command/remote"
+	"github.com/drossel-dev/drossel/transport/web"
 )
 
 // A limitNamer has the policies that tell which limit a rate or quota without a name refers to.
 type limitNamer struct {
 	policies func() (*policy.Set, error) // fetches them once
+	// replacesCode reports whether a policy replaces a limit in code.
+	replacesCode func(name string) bool
 }
 
 func newLimitNamer(cmd *cobra.Command, c remote.Client) *limitNamer {
 	load := sync.OnceValues(func() (*policy.Set, error) { return c.Policies(cmd.Context()) })
-	return &limitNamer{load}
+	var known sync.Map
+	replacesCode := func(name string) bool {
+		if replaces, ok := known.Load(name); ok {
+			return replaces.(bool)
+		}
+		var x policy.Explained
+		err := c.Ask(cmd.Context(), http.MethodPost, "/v1/policies/explain", web.Check{Policy: name}, &x)
+		replaces := err == nil && len(x.Policies) > 0 && x.Policies[0].ReplacesCode
+		known.Store(name, replaces)
+		return replaces
+	}
+	return &limitNamer{load, replacesCode}
 }
 
 // policy returns the named policy, or nil if it is unknown, which the node then reports.
@@ -126,6 +141,12 @@ func (k overrideSpec) isPatch() bool {
 	return k.keepOthers && k.burst == "" && (k.rate != "") != (k.quota != "")
 }
 
+// takesAmount reports whether the rate or quota of k tells by itself which limit of p it changes.
+func takesAmount(p *policy.Policy, k overrideSpec) bool {
+	text, err := overrideSpec{rate: k.rate, quota: k.quota, isInCode: true}.encode()
+	return err == nil && p.TakesAmounts(string(text)) == nil
+}
+
 // withName fills in the name of the limit that a rate or quota changes. limits are those of the key.
 func (k overrideSpec) withName(policyName string, limits keyLimits, namer *limitNamer) (overrideSpec, error) {
 	if k.name != "" || (k.rate == "" && k.quota == "") {
@@ -139,6 +160,9 @@ func (k overrideSpec) withName(policyName string, limits keyLimits, namer *limit
 	case p == nil && k.isPatch():
 		k.isInCode = true
 		return k, err
+	case k.isPatch() && takesAmount(p, k) && namer.replacesCode(policyName): // without a name, it outlasts the policy
+		k.isInCode = true
+		return k, nil
 	case p == nil:
 	case k.quota != "":
 		k.name, err = chooseLimit(p, limits, "quota", k.quota)

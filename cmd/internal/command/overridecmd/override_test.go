@@ -179,7 +179,7 @@ func TestLimitsList(t *testing.T) {
 		!strings.Contains(all.Stdout, `"zoe\x1b[2J"`) || !strings.Contains(all.Stdout, "minute 5/s burst 2000000, others from the policy\n") || !strings.Contains(all.Stdout, "...") {
 		t.Errorf("%d lines: %.900s", lines, all.Stdout)
 	}
-	if s := limits("", "list", "--json", "--policy", "tokens"); s.Code != 0 || !strings.HasPrefix(s.Stdout, `{"policy":"tokens","parts":[null],"limits":{"keep_others":true,"limits":[{"rate":"5/s"}]},"number":`) {
+	if s := limits("", "list", "--json", "--policy", "tokens"); s.Code != 0 || !strings.HasPrefix(s.Stdout, `{"policy":"tokens","parts":[null],"limits":{"keep_others":true,"limits":[{"name":"tokens","partial":true,"rate":"5/s"}]},"number":`) {
 		t.Error(s)
 	}
 	if s := limits("", "list", "--prefix", "user-000"); s.Code != 0 || !strings.HasPrefix(s.Stdout, "POLICY  KEY        LIMITS\napi     user-0000  tier gold\napi     user-0001  tier gold\n") {

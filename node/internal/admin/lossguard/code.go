@@ -44,6 +44,20 @@ func (g *Guard) CheckCode(ctx context.Context, inCode *readings.Inline, before, 
 	return nil
 }
 
+// Replacing describes each limit in code that a new policy of an edit replaces.
+func (g *Guard) Replacing(ctx context.Context, inCode *readings.Inline, before, after *policy.Set) (notes []string) {
+	if !g.cl.Finalized(cluster.Version8) {
+		return nil
+	}
+	added := slices.DeleteFunc(slices.Clone(after.Names()), func(name string) bool { return find(before, name) != nil })
+	for name, windows := range inCode.Windows(ctx, added...) {
+		notes = append(notes, fmt.Sprintf("policy %q replaces the limit in code of its name (%s): only the policy's "+
+			"enforced limits apply now, and each key starts anew", name, policy.FormatWindows(windows)))
+	}
+	slices.Sort(notes)
+	return notes
+}
+
 // checkOverrides returns an error if an override of a limit in code would change no limit of p, which replaces that.
 func (g *Guard) checkOverrides(ctx context.Context, p *policy.Policy) error {
 	for q := (policy.KeyQuery{Policy: p.Name}); ; {

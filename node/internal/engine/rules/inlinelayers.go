@@ -16,14 +16,41 @@ func (b *Builder) isFinalized() bool { return b.IsFinalized == nil || b.IsFinali
 
 // Replacement returns the rule that replaces the limit in code of a name, or nil.
 func (s *Set) Replacement(name string) *Rule {
-	if r := s.rules[name]; r != nil && s.builder.isFinalized() && !s.IsRateInCode() {
+	if r := s.rules[name]; r != nil && s.builder.isFinalized() && !r.isRateInCode {
 		return r
 	}
 	return nil
 }
 
-// IsRateInCode reports whether a program has made the policies of a rate in its code. They replace nothing.
-func (s *Set) IsRateInCode() bool { return s.Policies == s.builder.RateInCode.Load() }
+// NoteRateInCode says that the program has made policies of a rate in its code. Like any limit in code, those replace
+// nothing, and apply until a policy has their name.
+func (a *Active) NoteRateInCode(policies *policy.Set) {
+	a.rateInCode.Store(policies)
+	a.mu.Lock()
+	open := a.open
+	a.mu.Unlock()
+	a.SetOpenBreakers(open) // which rebuilds the Set
+}
+
+// IsRateInCode reports whether s has only the policies of NoteRateInCode.
+func (s *Set) IsRateInCode() bool { return s.Policies == s.builder.rateInCode.Load() }
+
+// keepRateInCode adds the rules for NoteRateInCode, or marks them.
+func (s *Set) keepRateInCode() (err error) {
+	own := s.builder.rateInCode.Load()
+	for _, name := range own.Names() {
+		if _, unknown := s.Policies.Policy(name); unknown != nil {
+			p, _ := own.Policy(name)
+			if s.rules[name], err = s.compileRule(p); err != nil {
+				return err
+			}
+			s.rules[name].isRateInCode = true
+		} else if s.IsRateInCode() {
+			s.rules[name].isRateInCode = true
+		}
+	}
+	return nil
+}
 
 // noAttributes is never modified.
 var noAttributes = map[string]string{}

@@ -86,7 +86,7 @@ func (s *State) rollbackTarget(number uint64) (policy.Edition, error) {
 		return policy.Edition{Name: beforeFirst, Withdrawn: true}, nil
 	case number == 0 && origin(s.Newest) == 1:
 		why = "this is the first revision, and this node has no policies of its own to return to. To remove it and " +
-			"limit nothing, run drossel policy withdraw"
+			"leave only limits in code, run drossel policy withdraw"
 	default:
 		why = fmt.Sprintf("drossel policy history lists the last %d revisions, and drossel policy withdraw returns to "+
 			"the nodes' own policies", MaxEditions)
@@ -144,6 +144,9 @@ func (s *Syncer) apply(ctx context.Context, e policy.Edition, set *policy.Set, f
 	a.Edition.Text = ""
 	a.Losses = edits.Lines(report.losses)
 	a.Notes = edits.Lines(report.sideEffects)
+	if s.cfg.Replacing != nil {
+		a.Notes = append(a.Notes, s.cfg.Replacing(ctx, report.before, report.after)...)
+	}
 	s.logSideEffects(a.Notes)
 	var logging sync.WaitGroup
 	logging.Go(func() { s.logRevision(ctx, report.before, report.after, report.losses) })
