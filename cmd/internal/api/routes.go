@@ -122,11 +122,6 @@ func query[Out any](get func(context.Context) Out) func(*http.Request) (Out, err
 	return func(r *http.Request) (Out, error) { return get(r.Context()), nil }
 }
 
-// action adapts a method of the node to a route whose body is {}.
-func action[Out any](do func(context.Context) (Out, error)) func(*http.Request, *struct{}) (Out, error) {
-	return func(r *http.Request, _ *struct{}) (Out, error) { return do(r.Context()) }
-}
-
 // parseExpiry parses the field expires_at. If it is absent, the result is the zero time.
 func parseExpiry(text *string) (t time.Time, err error) {
 	if text != nil {
