@@ -135,9 +135,9 @@ func TestWindowsAtDaemons(t *testing.T) {
 		}
 	}
 	usage := run(t, "usage", "search", "192.0.2.1", "--addr", d.http)
-	usage.wants(t, 0, "inline-1s", "inline-1d")
-	if strings.Count(usage.stdout, "search:inline") != 2 {
+	usage.wants(t, 0, "search-1s", "search-1d")
+	if strings.Count(usage.stdout, "search-") != 2 {
 		t.Errorf("want two windows:\n%s", usage.stdout)
 	}
-	run(t, "why", w.Header().Get("X-RateLimit-Denial"), "--addr", d.http).wants(t, 0, "inline-1d")
+	run(t, "why", w.Header().Get("X-RateLimit-Denial"), "--addr", d.http).wants(t, 0, "search-1d")
 }

@@ -15,7 +15,16 @@ import (
 
 // changedExports has the names of the Node.js and Python clients that are removed or have changed, such
 // as "drossel/express ExpressOptions.policy" or "drossel.Decision.window".
-var changedExports = release.Differences{}
+var changedExports = release.Differences{
+	"drossel CheckOptions.limit":   optionalRate,
+	"drossel PauseOptions.limit":   optionalRate,
+	"drossel RefundOptions.limit":  optionalRate,
+	"drossel ReserveOptions.limit": optionalRate,
+	"drossel WaitOptions.limit":    optionalRate,
+	"drossel.InlineLimit":          optionalRate,
+}
+
+const optionalRate = "`rate` is optional in the type of `limit`"
 
 // TestPackagesOfLastRelease covers the released Node.js and Python clients. They export only what the
 // manual shows, and the types that this needs, so all of it must still exist. The release's driver, a

@@ -26,7 +26,7 @@ func TestHelpCommands(t *testing.T) {
 until curl -sf 127.0.0.1:7080/readyz > /dev/null; do sleep 0.05; done
 `+binary()+" "+m[2]+`
 kill $!; wait $!`).CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "allowed: 2 of 3 left by limit inline, full in ") {
+	if err != nil || !strings.Contains(string(out), "allowed: 2 of 3 left by limit api, full in ") {
 		t.Errorf("%s: %v\n%s", m[2], err, out)
 	}
 }
