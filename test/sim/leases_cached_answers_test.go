@@ -107,7 +107,7 @@ var keyChanges = []keyChange{
 	{name: "raise", admits: true, lags: true, apply: overriding(`{"limits": [{"rate": "900/d"}]}`)},
 	{name: "lower", apply: overriding(`{"limits": [{"rate": "1/d"}]}`)},
 	{name: "pause", apply: func(ctx context.Context, k *cachedKey) error {
-		_, err := k.other.Pause(ctx, policy.Request{Policy: "api", Key: k.user, Limit: k.request(1).Limit}, time.Minute)
+		_, err := k.other.Pause(ctx, policy.Request{Policy: k.request(1).Policy, Key: k.user, Limit: k.request(1).Limit}, time.Minute)
 		return err
 	}},
 	{name: "suspend", lags: true, apply: func(ctx context.Context, k *cachedKey) error {
@@ -234,6 +234,8 @@ type cachedKey struct {
 func (k *cachedKey) request(cost int64) policy.Request {
 	req := policy.Request{Policy: "api", Attributes: map[string]string{"user": k.user}, Cost: cost}
 	if k.row.inline {
+		req.Policy = "jobs" // a policy of its name would replace it
+		req.Key = k.user
 		req.Limit = &bucket.Limit{Count: 1e6, Per: 24 * time.Hour, Burst: 1e6}
 	}
 	if k.secret != "" {
@@ -256,7 +258,7 @@ func (c *cachingFleet) newKey(prefix string) *cachedKey {
 	k := &cachedKey{cachingFleet: c}
 	for i, owner := 0, c.asked.name; owner == c.asked.name; i++ {
 		k.user = fmt.Sprint(prefix, i)
-		d, err := c.other.Check(ctx, policy.Request{Policy: "api", Key: k.user, Limit: k.request(1).Limit, CheckOnly: true})
+		d, err := c.other.Check(ctx, policy.Request{Policy: k.request(1).Policy, Key: k.user, Limit: k.request(1).Limit, CheckOnly: true})
 		if err != nil {
 			c.t.Fatal(err)
 		}
