@@ -42,7 +42,10 @@ func (p *partner) RoundTrip(*http.Request) (*http.Response, error) {
 
 // call makes one call from a new process.
 func (p *partner) call(ctx context.Context, opt pace.Options) error {
-	opt.Policy = "provider"
+	opt.Policy = "partner"
+	if opt.Rate != "" { // the policy of that name would replace it
+		opt.Policy = "provider"
+	}
 	req, _ := http.NewRequestWithContext(ctx, http.MethodGet, "https://api.test/", nil)
 	_, err := (&pace.Transport{Base: p, Options: opt}).RoundTrip(req)
 	return err
